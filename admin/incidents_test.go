@@ -94,9 +94,7 @@ func TestLongJobsWithAQueueAreStalledOnlyOnceTheyTimeOut(t *testing.T) {
 		o.write("export", 4)
 		for range 7 {
 			time.Sleep(31 * time.Second)
-			if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
-				t.Fatalf("the overview says: %s", verdict)
-			}
+			o.expectNobodyCalled()
 			for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
 				if f.Subject == "export" && f.Level != "ok" {
 					t.Fatalf("doctor says: %s", f.Found)
@@ -378,9 +376,7 @@ func TestProcessWithALongJobIsNotStuckWhenAnotherFinishesItsOwn(t *testing.T) {
 		}
 		o.write("export", 8)
 		time.Sleep(115 * time.Second)
-		if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
-			t.Errorf("the overview says: %s", verdict)
-		}
+		o.expectNobodyCalled()
 	})
 }
 

@@ -200,6 +200,27 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/failure-groups/origin:
+    get:
+      operationId: getFailureOrigin
+      tags: [events]
+      summary: "Whether a group's failures come from one process or build"
+      description: >-
+        It samples up to 100 attempts with the group's error. It names an origin if that had all of them, at least ten, while another process
+        took such events too. Without outbox:subscription:view, the answer is empty.
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/SampleId'}
+        - {$ref: '#/components/parameters/SubscriptionOfGroup'}
+      responses:
+        '200':
+          description: "The origin; empty if there is none"
+          content: {application/json: {schema: {$ref: '#/components/schemas/FailureOrigin'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/failure-groups/export:
     get:
       operationId: exportFailureGroups
@@ -494,6 +515,59 @@ paths:
         '404': {$ref: '#/components/responses/Problem'}
         '409': {$ref: '#/components/responses/Problem'}
         '412': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/events/{id}/cancel:
+    post:
+      operationId: cancelRun
+      tags: [events]
+      summary: "End its running handler's context, and run it again"
+      description: >-
+        The run costs no attempt, and an ordered event keeps its place. The request waits up to ten seconds for the handler to return.
+        It is refused for batches, webhooks and processes before 0.7. The event may be of any outbox.
+      x-permission: outbox:event:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/CancelAction'}}}
+      responses:
+        '200':
+          description: "What the handler did"
+          content: {application/json: {schema: {$ref: '#/components/schemas/CancelledRun'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/events/{id}/cancel-and-skip:
+    post:
+      operationId: cancelRunAndSkip
+      tags: [events]
+      summary: "Skip it, and end its running handler's context"
+      description: >-
+        As cancelRun, but the event is skipped first, unless it is skipped already. A refusal skips nothing. It is refused for taps too.
+      x-permission: outbox:event:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/CancelAction'}}}
+      responses:
+        '200':
+          description: "What the handler did"
+          content: {application/json: {schema: {$ref: '#/components/schemas/CancelledRun'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/compensation-commands:
@@ -2845,6 +2919,8 @@ components:
     AuditFrom: {name: from, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     Exhausted: {name: exhausted, in: query, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+    SampleId: {name: sampleId, in: query, required: true, description: of the group, schema: {type: string, minLength: 1, maxLength: 64}}
+    SubscriptionOfGroup: {name: subscription, in: query, description: 'of the group, if it has one', schema: {type: string, maxLength: 128}}
     Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     FormatOfExport: {name: format, in: query, required: true, schema: {$ref: '#/components/schemas/ExportFormat'}}
@@ -2944,6 +3020,45 @@ components:
         since: {type: string, format: date-time}
         attempt: {type: integer}
         pastTimeout: {type: boolean, description: 'the attempt has failed, but the handler ignores its context and still runs'}
+        canCancel: {type: boolean, description: 'false for batches, webhooks and processes before 0.7'}
+        tap: {type: boolean, description: the subscription is a tap}
+    CancelAction:
+      type: object
+      additionalProperties: false
+      properties:
+        subscription: {type: string, maxLength: 128, description: 'whose run; default: the owner''s, or else the only one'}
+        reason: {type: string, maxLength: 1024}
+    CancelledRun:
+      type: object
+      required: [run, code, text]
+      properties:
+        run: {$ref: '#/components/schemas/RunningHandler'}
+        code:
+          type: string
+          description: >-
+            stopped: the handler returned an error; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already;
+            unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
+        text: {type: string, description: in a sentence or two}
+    FailureOrigin:
+      type: object
+      properties:
+        instance: {type: string, description: the process that had all the failures}
+        build: {type: string, description: 'the build that had all the failures, if the other processes have another'}
+        attempts: {type: integer, description: the failures in the sample}
+        text: {type: string, description: in a sentence or two}
+    Pace:
+      type: object
+      description: How fast a subscription's processes work, by their own reports. These are up to 10 s old while half of the slots are busy, and otherwise up to a minute
+      required: [slots, busy, perMinute]
+      properties:
+        slots: {type: integer, description: 'handlers that can run at once, by Concurrency, Limit and the pool'}
+        busy: {type: integer, description: 'running handlers, on average over ten seconds'}
+        perMinute: {type: integer, description: events handled}
+        runSeconds: {type: number, format: double, description: 'mean of the runs that ended in the last minute; absent if none did'}
+        earlierRunSeconds: {type: number, format: double, description: 'the same an hour ago, or before the backlog began, as far as it was recorded'}
+        earlierAt: {type: string, format: date-time}
+        trend: {type: string, description: 'of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new'}
+        catchUpSeconds: {type: integer, description: 'until the backlog is gone; without a trend, if no more events arrive'}
     EventCounts:
       type: object
       description: >-
@@ -2989,6 +3104,7 @@ components:
         kind: {type: string, description: owner or tap}
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         health: {$ref: '#/components/schemas/SubscriptionHealth'}
+        backlogFall: {type: number, format: double, x-go-type-skip-optional-pointer: false, description: 'by how many events its backlog in this outbox falls in a minute; absent if there is none, or it is too new'}
     ServiceProcess:
       type: object
       required: [instance, startedAt, seenAt, version]
@@ -3922,6 +4038,7 @@ components:
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         running: {type: array, description: 'up to 20, the longest first', items: {$ref: '#/components/schemas/RunningHandler'}}
         pausedBy: {type: string, description: absent unless the pause was set through this API}
+        pace: {$ref: '#/components/schemas/Pace', x-go-type-skip-optional-pointer: false, description: 'not in a list; absent for webhooks, and while a process is from before 0.7'}
         settings: {type: array, description: 'one entry for each group of processes with the same settings; not in a list, and not for webhooks', items: {$ref: '#/components/schemas/SubscriptionSettings'}}
     SubscriptionSettings:
       type: object

@@ -38,6 +38,11 @@ func (c *Client) ListFailureGroups(ctx context.Context, p ...ListFailureGroupsPa
 	return get[FailureGroupList](ctx, c, p, "failure-groups")
 }
 
+// GetFailureOrigin says whether a failure group's failures come from one process or build.
+func (c *Client) GetFailureOrigin(ctx context.Context, p GetFailureOriginParams) (FailureOrigin, error) {
+	return get[FailureOrigin](ctx, c, []GetFailureOriginParams{p}, "failure-groups", "origin")
+}
+
 // EnqueueEvent creates an event. If an event with the same idempotency key exists, it returns that event instead.
 func (c *Client) EnqueueEvent(ctx context.Context, e EventNew, p ...EnqueueEventParams) (EventEnqueued, error) {
 	return post[EventEnqueued](ctx, c, e, p, eventsPath)
@@ -51,6 +56,17 @@ func (c *Client) ReplayEvent(ctx context.Context, id string, a ReplayAction, p .
 // SkipEvent skips an event; a handled one cannot be skipped.
 func (c *Client) SkipEvent(ctx context.Context, id string, a Action, p ...SkipEventParams) (EventDetail, error) {
 	return post[EventDetail](ctx, c, a, p, eventsPath, id, "skip")
+}
+
+// CancelRun ends the context of the handler that runs on an event, which then runs again. It waits up to ten seconds for
+// the handler to return.
+func (c *Client) CancelRun(ctx context.Context, id string, a CancelAction, p ...CancelRunParams) (CancelledRun, error) {
+	return post[CancelledRun](ctx, c, a, p, eventsPath, id, "cancel")
+}
+
+// CancelRunAndSkip is [Client.CancelRun], but skips the event first.
+func (c *Client) CancelRunAndSkip(ctx context.Context, id string, a CancelAction, p ...CancelRunAndSkipParams) (CancelledRun, error) {
+	return post[CancelledRun](ctx, c, a, p, eventsPath, id, "cancel-and-skip")
 }
 
 // FailEvent marks an event as failed, as if its handler had failed.

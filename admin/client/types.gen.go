@@ -1206,6 +1206,26 @@ type BlockedAggregate struct {
 	Since time.Time `json:"since"`
 }
 
+// CancelAction defines model for CancelAction.
+type CancelAction struct {
+	Reason string `json:"reason,omitempty,omitzero"`
+
+	// Subscription whose run; default: the owner's, or else the only one
+	Subscription string `json:"subscription,omitempty,omitzero"`
+}
+
+// CancelledRun defines model for CancelledRun.
+type CancelledRun struct {
+	// Code stopped: the handler returned an error; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already; unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
+	Code string `json:"code"`
+
+	// Run A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
+	Run RunningHandler `json:"run"`
+
+	// Text in a sentence or two
+	Text string `json:"text"`
+}
+
 // Cause defines model for Cause.
 type Cause struct {
 	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
@@ -2476,6 +2496,21 @@ type FailureGroupList struct {
 	More bool `json:"more,omitempty,omitzero"`
 }
 
+// FailureOrigin defines model for FailureOrigin.
+type FailureOrigin struct {
+	// Attempts the failures in the sample
+	Attempts int `json:"attempts,omitempty,omitzero"`
+
+	// Build the build that had all the failures, if the other processes have another
+	Build string `json:"build,omitempty,omitzero"`
+
+	// Instance the process that had all the failures
+	Instance string `json:"instance,omitempty,omitzero"`
+
+	// Text in a sentence or two
+	Text string `json:"text,omitempty,omitzero"`
+}
+
 // FailureRecord What the failure ledger says of an event at one subscription
 type FailureRecord struct {
 	Attempts     []Attempt `json:"attempts,omitempty,omitzero"`
@@ -3219,6 +3254,31 @@ type Overview struct {
 // OverviewState of what is not withheld. attention: a person is needed; retrying: it may end by itself; away: a server does not answer
 type OverviewState string
 
+// Pace How fast a subscription's processes work, by their own reports. These are up to 10 s old while half of the slots are busy, and otherwise up to a minute
+type Pace struct {
+	// Busy running handlers, on average over ten seconds
+	Busy int `json:"busy"`
+
+	// CatchUpSeconds until the backlog is gone; without a trend, if no more events arrive
+	CatchUpSeconds int       `json:"catchUpSeconds,omitempty,omitzero"`
+	EarlierAt      time.Time `json:"earlierAt,omitempty,omitzero"`
+
+	// EarlierRunSeconds the same an hour ago, or before the backlog began, as far as it was recorded
+	EarlierRunSeconds float64 `json:"earlierRunSeconds,omitempty,omitzero"`
+
+	// PerMinute events handled
+	PerMinute int `json:"perMinute"`
+
+	// RunSeconds mean of the runs that ended in the last minute; absent if none did
+	RunSeconds float64 `json:"runSeconds,omitempty,omitzero"`
+
+	// Slots handlers that can run at once, by Concurrency, Limit and the pool
+	Slots int `json:"slots"`
+
+	// Trend of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new
+	Trend string `json:"trend,omitempty,omitzero"`
+}
+
 // PassedOverType Events that a tap acked because it had no handler for their type
 type PassedOverType struct {
 	Consumer string `json:"consumer"`
@@ -3450,7 +3510,10 @@ type RetiredOutbox struct {
 
 // RunningHandler A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
 type RunningHandler struct {
-	Attempt   int    `json:"attempt"`
+	Attempt int `json:"attempt"`
+
+	// CanCancel false for batches, webhooks and processes before 0.7
+	CanCancel bool   `json:"canCancel,omitempty,omitzero"`
 	EventId   string `json:"eventId"`
 	EventType string `json:"eventType"`
 
@@ -3461,6 +3524,9 @@ type RunningHandler struct {
 	PastTimeout  bool      `json:"pastTimeout,omitempty,omitzero"`
 	Since        time.Time `json:"since"`
 	Subscription string    `json:"subscription"`
+
+	// Tap the subscription is a tap
+	Tap bool `json:"tap,omitempty,omitzero"`
 }
 
 // Saga defines model for Saga.
@@ -3665,6 +3731,9 @@ type ServiceProcess struct {
 
 // ServiceSubscription defines model for ServiceSubscription.
 type ServiceSubscription struct {
+	// BacklogFall by how many events its backlog in this outbox falls in a minute; absent if there is none, or it is too new
+	BacklogFall *float64 `json:"backlogFall,omitempty"`
+
 	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
 	Health SubscriptionHealth `json:"health"`
 
@@ -3758,6 +3827,9 @@ type Subscription struct {
 	// Lag events not yet delivered to it, including those that wait for their turn
 	Lag  int    `json:"lag"`
 	Name string `json:"name"`
+
+	// Pace not in a list; absent for webhooks, and while a process is from before 0.7
+	Pace *Pace `json:"pace,omitempty"`
 
 	// Parked of those, waiting for a retry
 	Parked int `json:"parked"`
@@ -4814,6 +4886,9 @@ type Planned = bool
 // SagaName defines model for SagaName.
 type SagaName = string
 
+// SampleId defines model for SampleId.
+type SampleId = string
+
 // ScheduledId defines model for ScheduledId.
 type ScheduledId = string
 
@@ -4837,6 +4912,9 @@ type Statuses = []EventStatus
 
 // SubscriptionName defines model for SubscriptionName.
 type SubscriptionName = string
+
+// SubscriptionOfGroup defines model for SubscriptionOfGroup.
+type SubscriptionOfGroup = string
 
 // Target defines model for Target.
 type Target = string
@@ -5360,6 +5438,18 @@ type SkipEventsParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// CancelRunParams defines parameters for CancelRun.
+type CancelRunParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// CancelRunAndSkipParams defines parameters for CancelRunAndSkip.
+type CancelRunAndSkipParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // DispatchEventParams defines parameters for DispatchEvent.
 type DispatchEventParams struct {
 	// IfMatch Do it only if the record still has this ETag
@@ -5433,6 +5523,15 @@ type ExportFailureGroupsParams struct {
 
 	// ErrorText part of the last error's message, in any case; no character is a wildcard
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+}
+
+// GetFailureOriginParams defines parameters for GetFailureOrigin.
+type GetFailureOriginParams struct {
+	// SampleId of the group
+	SampleId SampleId `form:"sampleId" json:"sampleId"`
+
+	// Subscription of the group, if it has one
+	Subscription SubscriptionOfGroup `form:"subscription,omitempty" json:"subscription,omitempty,omitzero"`
 }
 
 // ListFlowsParams defines parameters for ListFlows.
@@ -5938,6 +6037,12 @@ type ReplayEventsJSONRequestBody = EventReplayBatch
 
 // SkipEventsJSONRequestBody defines body for SkipEvents for application/json ContentType.
 type SkipEventsJSONRequestBody = EventBatch
+
+// CancelRunJSONRequestBody defines body for CancelRun for application/json ContentType.
+type CancelRunJSONRequestBody = CancelAction
+
+// CancelRunAndSkipJSONRequestBody defines body for CancelRunAndSkip for application/json ContentType.
+type CancelRunAndSkipJSONRequestBody = CancelAction
 
 // DispatchEventJSONRequestBody defines body for DispatchEvent for application/json ContentType.
 type DispatchEventJSONRequestBody = Action

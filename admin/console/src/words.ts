@@ -43,7 +43,7 @@ export function sagaWord(outcome: string): string {
 /** What a button says while it works: "Replaying…" of "Replay mail". */
 export function doing(button: string): string {
   const verb = button.split(' ')[0] ?? '';
-  return `${capital(verb.replace(/e$/, '').replace(/ip$/, 'ipp'))}ing…`;
+  return `${capital(verb.replace(/e$/, '').replace(/ip$/, 'ipp').replace(/cel$/, 'cell'))}ing…`;
 }
 
 /** An error for one line. That of a webhook loses its address and timings, which would push out the partner's answer. */

@@ -1,6 +1,7 @@
 package across
 
 import (
+	"cmp"
 	"context"
 
 	"jetmesh/admin/client"
@@ -57,6 +58,9 @@ func (s *Handlers) WithAllStates(own func(context.Context, handler.In[handler.No
 		switch body := out.Body.(type) {
 		case client.Subscription:
 			recount(&body)
+			if body.Kind == mesh.KindOwner {
+				subview.Estimate(&body, backlogFall(all, body.Name))
+			}
 			out.Body = body
 		case client.SubscriptionList:
 			for i := range body.Items {
@@ -67,6 +71,21 @@ func (s *Handlers) WithAllStates(own func(context.Context, handler.In[handler.No
 		}
 		return out, err
 	}
+}
+
+// backlogFall sums up the trends of an owner's backlog. It returns nil if no outbox knows one.
+func backlogFall(all parts[client.ServiceList], subscription string) (sum *float64) {
+	for _, p := range all.found() {
+		for _, service := range p.body.Items {
+			for _, sub := range service.Subscriptions {
+				if sub.Name == subscription && sub.BacklogFall != nil {
+					sum = cmp.Or(sum, new(float64))
+					*sum += *sub.BacklogFall
+				}
+			}
+		}
+	}
+	return sum
 }
 
 // askForStates is askAll for a path that servers before 0.6 do not know.

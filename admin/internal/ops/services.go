@@ -33,7 +33,7 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 		serviceOf[sub.Name] = facts.ServiceOf(sub)
 		service := all.named(serviceOf[sub.Name])
 		service.Subscriptions = append(service.Subscriptions, client.ServiceSubscription{
-			Name: sub.Name, Kind: sub.Kind, States: t.StatesInSnapshot(sub), Health: *snapshot.ToAPI(health[sub.Name]),
+			Name: sub.Name, Kind: sub.Kind, States: t.StatesInSnapshot(sub), Health: *snapshot.ToAPI(health[sub.Name]), BacklogFall: t.BacklogFall(sub.Name),
 		})
 		if sub.Kind == mesh.KindOwner {
 			service.Consumers = append(service.Consumers, sub.Consumers...)

@@ -93,6 +93,7 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 		}
 	}
 	addActivity(&sub, &state, t, facts)
+	subview.Estimate(&sub, t.BacklogFall(sub.Name))
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)
 	return handler.Out{Body: all[0]}, nil

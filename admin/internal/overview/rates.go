@@ -18,6 +18,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/natsx/streamread"
 )
 
@@ -49,6 +50,8 @@ type minuteCounters struct {
 	// Handled counts each subscription's events in this minute. It is nil if the server had just started or is from
 	// before 0.3.
 	Handled map[string]int64 `json:"handled"`
+	// RunSeconds has the mean run time of the subscriptions that had runs. It is nil before 0.7.
+	RunSeconds map[string]float32 `json:"runSeconds,omitempty"`
 }
 
 // subscriptionCounters holds a subscription's messages acked since its durable was created, its failed events, and its
@@ -65,7 +68,7 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	if at == r.lastMinute || !snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
 		return
 	}
-	m := minuteCounters{Outbox: snap.Relay.Source, Written: snap.LastSeq, Subs: map[string]subscriptionCounters{}}
+	m := minuteCounters{Outbox: snap.Relay.Source, Written: snap.LastSeq, Subs: map[string]subscriptionCounters{}, RunSeconds: map[string]float32{}}
 	ctx, cancel := context.WithTimeout(ctx, snapshot.QueryTimeout)
 	defer cancel()
 	if _, err := r.deps.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, snap.OwnID.Current()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
@@ -76,6 +79,9 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	for i := range snap.Subscriptions {
 		if sub := &snap.Subscriptions[i]; sub.Durable != nil {
 			m.Subs[sub.Name] = subscriptionCounters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Undelivered())}
+			if pace := subview.PaceOf(sub.Name, snap.Processes, r.deps.Mesh.Now()); pace != nil && pace.RunSeconds > 0 {
+				m.RunSeconds[sub.Name] = float32(pace.RunSeconds)
+			}
 		}
 	}
 	data, err := json.Marshal(m)
@@ -140,6 +146,36 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 		return 0
 	}
 	return int(max(to-from, 0))
+}
+
+// earlierRunTime returns a run time to compare today's with: that of the latest minute which is an hour old and had no
+// backlog, or else the oldest.
+func (r *rates) earlierRunTime(subscription string, now time.Time) (seconds float64, at time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, minute := range slices.Backward(slices.Sorted(maps.Keys(r.minutes))) {
+		m, ended := r.minutes[minute], time.Unix(minute*60, 0).UTC()
+		if m.RunSeconds[subscription] == 0 || now.Sub(ended) < time.Minute {
+			continue
+		}
+		seconds = float64(m.RunSeconds[subscription])
+		at = ended
+		if now.Sub(ended) >= time.Hour && m.Subs[subscription][2] == 0 {
+			break
+		}
+	}
+	return seconds, at
+}
+
+// WithEarlierRunTime adds the recorded run time to the subscription that a handler returns.
+func (s *Handlers) WithEarlierRunTime(get func(context.Context, handler.In[handler.None, handler.None]) (handler.Out, error)) func(context.Context, handler.In[handler.None, handler.None]) (handler.Out, error) {
+	return func(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
+		out, err := get(ctx, r)
+		if sub, ok := out.Body.(client.Subscription); ok && sub.Pace != nil {
+			sub.Pace.EarlierRunSeconds, sub.Pace.EarlierAt = s.rates.earlierRunTime(sub.Name, time.Now())
+		}
+		return out, err
+	}
 }
 
 // ListRates returns the counts of written, handled, failing and pending events for each minute, oldest first.

@@ -27,7 +27,7 @@ func (h Handlers) inAllOutboxes() map[string]route {
 		"getOverview":                routeToAll(all.GetOverview),
 		"getPublishedEvent":          routeToAll(all.GetPublishedEvent),
 		"getSaga":                    routeToAll(all.GetSaga),
-		"getSubscription":            routeTo(all.WithAllStates(h.Ops.GetSubscription)),
+		"getSubscription":            routeTo(all.WithAllStates(h.Overview.WithEarlierRunTime(h.Ops.GetSubscription))),
 		"listEvents":                 routeToAll(all.ListEvents),
 		"listPublishedEvents":        routeToAll(all.ListPublishedEvents),
 		"listRelays":                 routeToAll(all.ListRelays),

@@ -94,6 +94,7 @@ type Snapshot struct {
 	Topics        topics
 	health        healthFacts
 	errorsInNATS  []lasterror.Report
+	backlogs      []backlogSample // the oldest first
 }
 
 const (
@@ -240,6 +241,7 @@ func (c *Cache) refresh(ctx context.Context) {
 		return
 	}
 	c.recordResults(ctx, &snap, results)
+	snap.sampleBacklogs(c.deps.Failures)
 	for _, note := range c.observers {
 		note(ctx, &snap)
 	}

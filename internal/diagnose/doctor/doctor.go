@@ -113,7 +113,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		e.excuseDeadSagaEvents(findings)
 		e.excuseTurns(findings)
 		e.excuseHeldSchedule(findings)
-		e.excuseLongRuns(findings)
+		e.excusePlannedWaits(findings)
 		e.nameEndpoints(ctx, findings)
 		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
 		findings = append(findings, e.run(ctx, checkSubscribers)...)

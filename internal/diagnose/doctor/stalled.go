@@ -20,6 +20,8 @@ const stalledAfter = time.Minute
 // event, and measures from the last update of that event or of the 100 before it, which is roughly when the event
 // became next in line. A retry or a postponed event is measured from its planned time.
 //
+// It also looks for an earlier event of the aggregate that waits for its retry, since an ordered subscription waits with it.
+//
 // The query does a skip scan over the index outbox_tracked_consumer, and reads at most 20,000 failed rows.
 const stalledEventsSQL = `
 with recursive first (state, consumer, seq) as (
@@ -46,8 +48,17 @@ waiting as (
 		order by tracked_status desc, seq desc limit 20000
 	) failed where next_retry_at is not null
 )
-select distinct on (consumer) consumer, id::text, retry, extract(epoch from now() - since)::float8
-from waiting where since < now() - make_interval(secs => $1) order by consumer, since`
+select distinct on (w.consumer) w.consumer, w.id::text, retry, extract(epoch from now() - since)::float8, coalesce(head.id::text, '')
+from waiting w left join lateral (
+	select h.id from {{schema}}.outbox e, lateral (
+		select id, consumer, aggregate_type, status, next_retry_at from {{schema}}.outbox
+		where aggregate_id between e.aggregate_id and e.aggregate_id and (aggregate_id, seq) < (e.aggregate_id, e.seq)
+		order by aggregate_id desc, seq desc limit 1000
+	) h
+	where e.id = w.id and not w.retry and (h.consumer, h.aggregate_type, h.status) = (e.consumer, e.aggregate_type, 'failed') and h.next_retry_at is not null
+	limit 1
+) head on true
+where since < now() - make_interval(secs => $1) order by w.consumer, head.id is not null, since`
 
 // checkStalledEvents reports events that are stuck for any reason. Other checks report specific causes.
 var checkStalledEvents = check{"outbox.stalled", func(ctx context.Context, e *examination) (findings []Finding, err error) {
@@ -60,10 +71,10 @@ var checkStalledEvents = check{"outbox.stalled", func(ctx context.Context, e *ex
 }}
 
 func scanStalled(row pgx.CollectableRow) (Finding, error) {
-	var consumer, id string
+	var consumer, id, head string
 	var retry bool
 	var secs float64
-	if err := row.Scan(&consumer, &id, &retry, &secs); err != nil {
+	if err := row.Scan(&consumer, &id, &retry, &secs, &head); err != nil {
 		return Finding{}, err
 	}
 	since := time.Duration(secs * float64(time.Second))
@@ -72,13 +83,17 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 	if retry {
 		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, formatAge(since))
 	}
+	if head != "" {
+		f = f.fact("retryingEventId", head)
+	}
 	return f.warn(func(flag string) string {
 		return "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace " + id + flag + "` and `jetmesh subs ls`"
 	}), nil
 }
 
-// excuseLongRuns takes back the warnings about consumers whose handlers are still at work, within their Timeout.
-func (e *examination) excuseLongRuns(findings []Finding) {
+// excusePlannedWaits takes back the warnings about events that wait for a handler within its Timeout, or for the time that
+// an ordered subscription has planned.
+func (e *examination) excusePlannedWaits(findings []Finding) {
 	for i := range findings {
 		f := &findings[i]
 		if f.Check != checkStalledEvents.name {
@@ -86,14 +101,22 @@ func (e *examination) excuseLongRuns(findings []Finding) {
 		}
 		id, _ := f.Facts["eventId"].(string)
 		secs, _ := f.Facts["stalledSeconds"].(float64)
+		head, _ := f.Facts["retryingEventId"].(string)
 		for _, s := range e.subscriptions {
 			if s.Kind != mesh.KindOwner || !slices.Contains(s.Consumers, f.Subject) {
 				continue
 			}
-			if run := e.health.LongRunBefore(s.Name, id, time.Duration(secs)*time.Second); run != "" {
+			switch run := e.health.LongRunBefore(s.Name, id, time.Duration(secs)*time.Second); {
+			case run != "":
 				f.Found = run + ", which is within its Timeout"
-				f.excuse()
+			case slices.Contains(e.health.PostponedInOrder(s.Name).IDs, id):
+				f.Found = "its handler has postponed event " + id
+			case head != "" && s.Durable != nil && s.Durable.Ordered:
+				f.Found = "event " + id + " waits for the retry of event " + head
+			default:
+				continue
 			}
+			f.excuse()
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.stuckProcesses, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.pace, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.pace, s.doubt} {
 		check()
 	}
 	return s.found
@@ -151,9 +151,9 @@ func (s *subject) stall() {
 	}
 	if still := s.Now.Sub(since); still >= stalledAfter {
 		s.add(Condition{
-			State: Stalled, Level: attentionIf(s.waiting-s.retryingInNATS() > s.handlers[s.sub.Name]), Since: since,
+			State: Stalled, Level: attentionIf(s.waiting-s.waitingAsPlanned() > s.handlers[s.sub.Name]), Since: since,
 			Evidence: "has finished no event for " + minutes(still),
-			Remedy:   s.remedyOfCause(slowRemedy + " or their Limit; or why they postpone"),
+			Remedy:   s.remedyOfCause(slowRemedy + " or their Limit"),
 		})
 	}
 }
@@ -246,14 +246,18 @@ func LacksHandler(since, now time.Time) bool {
 	return !since.IsZero() && now.Sub(since) >= stalledAfter
 }
 
-func (s *subject) retryingInNATS() int { return s.failures.Retrying - s.failures.Postponed }
+// waitingAsPlanned counts the unacked messages that are retrying or postponed, and those behind a postponed one.
+func (s *subject) waitingAsPlanned() int {
+	postponed := s.PostponedInOrder(s.sub.Name)
+	return s.failures.Retrying - s.failures.Postponed + postponed.Events + postponed.Followers
+}
 
 // backlogSince returns since when an event has waited whose wait is not planned, or zero.
 func (s *subject) backlogSince() time.Time {
 	switch {
-	case s.waiting <= s.retryingInNATS() || s.waitsOnPurpose():
+	case s.waiting <= s.waitingAsPlanned() || s.waitsOnPurpose():
 		return time.Time{}
-	case s.retryingInNATS() > 0:
+	case s.waitingAsPlanned() > 0:
 		if since := s.surplusSince[s.sub.Name]; !since.IsZero() && since.Before(s.ages.backlog) {
 			return since
 		}

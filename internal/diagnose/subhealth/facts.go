@@ -36,6 +36,7 @@ type Facts struct {
 	handlers       map[string]int               // how many events its processes can handle at once
 	servedSince    map[string]time.Time         // the start of its oldest running process
 	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
+	postponed      map[string]roster.Postponed  // of ordered subscriptions
 	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -70,6 +71,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.handlers = map[string]int{}
 	f.servedSince = map[string]time.Time{}
 	f.surplusSince = map[string]time.Time{}
+	f.postponed = roster.PostponedInOrder(processes, f.Now)
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
 	f.services = servicesOf(processes, f.Now)
@@ -95,6 +97,11 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			}
 		}
 	}
+}
+
+// PostponedInOrder returns the events that an ordered subscription has postponed. Processes before 0.7 report none.
+func (f *Facts) PostponedInOrder(subscription string) roster.Postponed {
+	return f.postponed[subscription]
 }
 
 // SetSubscribers takes facts from the state of topics, which may be nil. Set Now first.

@@ -143,32 +143,41 @@ func (s *subject) hungHandlers() {
 	}
 }
 
-// stuckProcesses finds a process that stands still while the others finish events quickly. Slow jobs would keep those busy too.
-func (s *subject) stuckProcesses() {
-	if d := s.sub.Durable; d == nil || IsWebhooks(s.sub) || s.Now.Sub(d.AckedAt) > roster.BusyAfter {
+// hangingSlots finds a process whose slots all hold unusually long runs, or a Limit that such runs fill. It calls nobody,
+// because the Timeout says how long a handler may take.
+func (s *subject) hangingSlots() {
+	if s.sub.Durable == nil || IsWebhooks(s.sub) || s.waitsOnPurpose() {
 		return
 	}
-	quickSlots := s.handlers[s.sub.Name]
-	var stuck []Condition
+	hanging := 0
 	for _, p := range s.troubled[s.sub.Name] {
+		info := p.Subscription(s.sub.Name)
 		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
 			if b.Subscription != s.sub.Name {
 				continue
 			}
-			slots := p.Subscription(s.sub.Name).Concurrency
-			quickSlots -= slots
-			if b.Stuck {
-				stuck = append(stuck, Condition{
-					State: Stalled, Level: attentionIf(s.waiting-s.retryingInNATS() > slots), Since: b.Since,
-					Evidence: fmt.Sprintf("has been handling event %s in process %s for %s", b.EventID, p.Instance, minutes(s.Now.Sub(b.Since))),
-					Remedy:   slowRemedy + "; or restart that process",
+			hanging += b.Hanging
+			slots, where := info.Concurrency, "in process "+p.Instance
+			switch {
+			case b.Stuck:
+			case info.Load != nil && b.Hanging >= max(info.Load.Slots, 1):
+				slots = b.Hanging
+			case b.Hanging > 0 && info.LimitConcurrency > 0 && hanging >= info.LimitConcurrency:
+				slots = hanging
+				where = "of its Limit"
+			default:
+				continue
+			}
+			remedy := fmt.Sprintf("%s; to free a slot now, run `jetmesh events cancel %s` with `--retry` or `--skip`", slowRemedy, b.EventID)
+			if !slices.ContainsFunc(p.Running, func(run roster.Run) bool { return run.EventID == b.EventID && run.CanCancel }) {
+				remedy = slowRemedy + "; or restart that process"
+			}
+			if s.waiting-s.waitingAsPlanned() > slots {
+				s.add(Condition{
+					State: Stalled, Level: Notice, Since: b.Since, Remedy: remedy,
+					Evidence: fmt.Sprintf("has long runs in all slots %s, and has been handling event %s for %s", where, b.EventID, minutes(s.Now.Sub(b.Since))),
 				})
 			}
-		}
-	}
-	for _, c := range stuck {
-		if quickSlots > 0 && s.Now.Sub(c.Since) >= stalledAfter {
-			s.add(c)
 		}
 	}
 }

@@ -25,7 +25,7 @@ type Sources struct {
 	Schema outbox.Schema
 }
 
-// AddDetails adds settings, the tenants in its slots, blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
+// AddDetails adds settings, pace, the tenants in its slots, blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
 func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, blocked []mesh.BlockedKey, processes []roster.Process) (err error) {
 	sub.BlockedKeys = BlockedKeys(blocked, MaxBlocked)
 	sub.BlockedAggregates = blockedAggregates(blocked)
@@ -33,6 +33,7 @@ func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state
 	sub.SlotHolders = slotHolders(sub.Name, processes, s.Mesh.Now())
 	if !subhealth.IsWebhooks(state) { // an endpoint has its own settings
 		sub.Settings = settingsOf(sub.Name, processes, s.Mesh.Now())
+		sub.Pace = PaceOf(sub.Name, processes, s.Mesh.Now())
 	}
 	for _, p := range processes {
 		for _, h := range p.Hung {

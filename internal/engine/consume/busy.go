@@ -18,11 +18,14 @@ func (pool *Pool) busyHandlers() (list []roster.Busy) {
 	return list
 }
 
-// noteBusy finds the oldest run among the deliveries. It counts if it is long, or follows a long one: if that has failed,
+// hangFactor is how many times the mean a long run must take to count as hanging.
+const hangFactor = 10
+
+// noteBusy counts the runs among the deliveries, and finds the oldest. It counts if it is long, or follows a long one: if that has failed,
 // NATS has still seen no ack.
 func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 	busy := roster.Busy{Subscription: r.sub.Name}
-	var running, long int
+	running, hangsAfter := 0, max(roster.BusyAfter, hangFactor*r.load.meanRunTime())
 	for _, d := range deliveries {
 		run, found := d.currentRun()
 		if !found {
@@ -30,19 +33,25 @@ func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 		}
 		running++
 		if now.Sub(run.Since) >= roster.BusyAfter {
-			long++
 			r.sawLongRun = now
+		}
+		if now.Sub(run.Since) >= hangsAfter {
+			busy.Hanging++
 		}
 		if running == 1 || run.Since.Before(busy.Since) {
 			busy.EventID, busy.Since = run.EventID, run.Since.UTC()
 		}
 	}
+	calls := running
+	if r.gatherer != nil { // the events of a batch share a call
+		calls = min(r.gatherer.Running(), running)
+		busy.Hanging = busy.Hanging * calls / max(running, 1)
+	}
+	r.load.sample(now, calls)
 	if now.Sub(r.sawLongRun) > 2*roster.BusyAfter {
 		r.busy.Store(nil)
 		return
 	}
-	slots := r.sub.Concurrency - r.slots.shares.reserve
-	busy.Full = running >= slots || r.slots.hasSurplus()
-	busy.Stuck = long >= slots
+	busy.Full = calls >= r.usableSlots() || r.slots.hasSurplus()
 	r.busy.Store(&busy)
 }

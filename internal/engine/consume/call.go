@@ -44,6 +44,9 @@ func (d *delivery) call(handlers context.Context) {
 		handlers = sibling.AfterEarlyCommit(handlers)
 	}
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
+	running, cancel := context.WithCancelCause(handlers)
+	defer cancel(nil)
+	d.cancel = cancel
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
 	if d.ordered != nil && !d.r.order.mayCall(d) {
@@ -61,7 +64,7 @@ func (d *delivery) call(handlers context.Context) {
 	if d.r.sub.Tap {
 		cause.Tap = d.r.sub.Name
 	}
-	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(handlers, cause, d))))
+	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(running, cause, d))))
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
@@ -155,8 +158,10 @@ func (d *delivery) finishRun() {
 
 // meterRun records how long the handler ran.
 func (d *delivery) meterRun() {
+	took := time.Since(d.startedAt)
+	d.r.load.noteRun(took, d.failure == nil)
 	if rm := d.r.meters.route(&d.event); rm.duration != nil {
-		rm.duration.Observe(time.Since(d.startedAt).Seconds())
+		rm.duration.Observe(took.Seconds())
 	}
 }
 
@@ -299,7 +304,7 @@ func (d *delivery) runBegan(deadline int64) time.Time {
 func (d *delivery) runSince(began time.Time) roster.Run {
 	return roster.Run{
 		Subscription: d.r.sub.Name, Tap: d.r.sub.Tap, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
-		Tenant: d.share.tenant.name, Fair: d.r.sub.FairBy != "",
+		Tenant: d.share.tenant.name, Fair: d.r.sub.FairBy != "", CanCancel: d.r.sub.canCancel(),
 	}
 }
 

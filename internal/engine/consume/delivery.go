@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/limiter"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -54,6 +55,9 @@ type delivery struct {
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
 	reportedWorking bool // the outbox was told that this process is working on the event
+
+	cancel    context.CancelCauseFunc // ends the handler's context; set before deadline
+	cancelled roster.CancelResult     // "" unless an operator has cancelled the run; mu guards it
 }
 
 // run handles the message, settles it, and returns the worker's next task. handlers is the context that the runner

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 )
 
@@ -141,17 +140,7 @@ func (s *slots) hasSurplus() bool {
 	return s.waiting.surplus > 0
 }
 
-// noteSurplus adds the age of each ordered surplus to a process's record. NATS cannot tell it from that of the retries.
-func (pool *Pool) noteSurplus(p *roster.Process) {
-	pool.mu.Lock()
-	defer pool.mu.Unlock()
-	for i, r := range pool.runners {
-		if r.order != nil && r.sub.FairBy != "" {
-			p.Subscriptions[i].SurplusSince = r.slots.surplusSince()
-		}
-	}
-}
-
+// surplusSince returns when the oldest event of an ordered surplus was stored.
 func (s *slots) surplusSince() (oldest time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -30,8 +30,9 @@ type orderedMsg struct {
 	tenant        string    // the value of the header FairBy
 	size          int       // bytes of memory, with its content
 
-	arrival atomic.Pointer[latestDelivery]
-	acked   atomic.Bool // the message was acked or terminated
+	arrival   atomic.Pointer[latestDelivery]
+	acked     atomic.Bool // the message was acked or terminated
+	postponed atomic.Bool // see [delivery.notePostponement]
 
 	// The slots' mutex guards the following fields while the message waits. While the message is being handled, the
 	// handler's goroutine owns them.

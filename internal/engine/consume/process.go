@@ -59,7 +59,8 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	defer tick.Stop()
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
-	var written time.Time
+	var written, reviewed time.Time
+	cancels := canceller{pool: pool, runs: map[roster.Cancellation]*delivery{}}
 	divisions := newDivisionWatch(pool)
 	for mayRegister := false; ; {
 		hung := pool.hungHandlers()
@@ -69,13 +70,19 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		if divisions.update(&p, subs) {
 			written = time.Time{}
 		}
+		if time.Since(reviewed) >= roster.HungReportInterval {
+			reviewed = time.Now()
+			if isWorkWorthReporting(p.Subscriptions, pool.describeWork(p.Subscriptions)) {
+				written = time.Time{}
+			}
+		}
 		every := roster.HeartbeatInterval
 		if len(hung)+len(starved)+len(busy) > 0 {
 			every = roster.HungReportInterval
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) || len(busy) != len(p.Busy) {
 			divisions.identify(ctx, &p, subs)
-			pool.noteSurplus(&p)
+			p.Subscriptions = pool.describeWork(p.Subscriptions)
 			p.SeenAt = pool.bus.Now().UTC()
 			p.Hung = hung
 			p.Starved = starved
@@ -109,6 +116,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 				pool.bus.Log.Debug().Err(err).Msg("cannot report the running handlers")
 			}
 		}
+		cancels.poll(ctx, len(p.Running) > 0)
 		select {
 		case <-tick.C:
 		case <-stopping:
@@ -122,6 +130,9 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			if mayRegister && pool.bus.Conn.IsConnected() {
 				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 				_ = pool.registry.Checkpoints.Delete(ending, key) // if this fails, an admin server removes the record later
+				if cancels.found {
+					_ = pool.registry.Checkpoints.Delete(ending, roster.CancellationsKey(p.Instance)) // likewise
+				}
 				cancel()
 			}
 			return

@@ -69,6 +69,7 @@ type runner struct {
 	heartbeats heartbeats
 	budget     budgetShare
 	hung       hungHandlers
+	load       loadMeter
 	busy       atomic.Pointer[roster.Busy]
 	sawLongRun time.Time // only noteBusy uses it
 	starvation starvation

@@ -7,13 +7,16 @@ import (
 	"jetmesh/internal/natsx/roster"
 )
 
+func (pool *Pool) listRunners() []*runner {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	return slices.Clone(pool.runners)
+}
+
 // sampleRuns lists the handlers that have run for a while, the longest first. It reads what the heartbeats keep anyway,
 // so a delivery does no work for it.
 func (pool *Pool) sampleRuns() (runs []roster.Run) {
-	pool.mu.Lock()
-	runners := slices.Clone(pool.runners)
-	pool.mu.Unlock()
-	for _, r := range runners {
+	for _, r := range pool.listRunners() {
 		runs = append(runs, r.hung.runs()...)
 		for _, d := range r.heartbeats.list() {
 			if run, found := d.currentRun(); found && time.Since(run.Since) >= roster.RunningAfter {

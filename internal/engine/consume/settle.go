@@ -32,6 +32,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 	d.mu.Lock()
 	abandoned, state := d.settling, d.slotState
 	d.settling = true
+	d.excuseIfCancelledLocked(abandoned)
 	d.mu.Unlock()
 	switch {
 	case abandoned:
@@ -62,7 +63,8 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
 	uninterrupted := d.interruptions == d.r.interruptions()
-	d.failIfBlockedByHungHandler(d.failure)
+	d.failIfBlockedByHungHandler(f)
+	d.notePostponement(f)
 	switch {
 	case f == nil && d.record == nil && uninterrupted:
 		o := d.outcome()

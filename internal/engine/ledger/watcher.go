@@ -16,6 +16,7 @@ import (
 type DecisionWatcher struct {
 	l       *Ledger
 	polling atomic.Bool // the reader has no consumer, so it learns of decisions late
+	failing atomic.Bool // the reader has failed, and has not caught up since
 
 	loadMu slowlock.Mutex
 	loaded bool // the initial load succeeded
@@ -49,7 +50,7 @@ func (d *DecisionWatcher) MayHave(subscription, eventID string) bool {
 }
 
 // Lags reports whether Has may miss the latest decisions.
-func (d *DecisionWatcher) Lags() bool { return d.polling.Load() }
+func (d *DecisionWatcher) Lags() bool { return d.polling.Load() || d.failing.Load() }
 
 func (d *DecisionWatcher) setPolling(polling bool) {
 	d.polling.Store(polling)
@@ -127,9 +128,11 @@ func (d *DecisionWatcher) Follow(ctx context.Context, notice func(subject string
 		PollNow:   d.relist,
 		OnPolling: d.setPolling,
 		OnError: func(err error) {
+			d.failing.Store(true)
 			bus.LogTransient(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying")
 		},
 		OnCaughtUp: func(streamread.Moment) {
+			d.failing.Store(false)
 			if err := d.dropClosed(ctx); err != nil && ctx.Err() == nil {
 				bus.LogTransient(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
 			}

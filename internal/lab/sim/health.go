@@ -43,7 +43,7 @@ func checkHealth(w *world, f *facts) {
 	}
 	starving := w.phase == healed && stateOf[starvedProcess](w).name != ""
 	for _, c := range overview.Causes {
-		if c.ErrorCode == "process_failing" && starving || c.ErrorCode == "subscription_stalled" && w.postponesInOrder(f, c.Subscription) {
+		if c.ErrorCode == "process_failing" && starving {
 			continue
 		}
 		if c.ErrorCode == "process_failing" || c.ErrorCode == "subscription_stalled" || c.ErrorCode == "subscription_starved" {
@@ -65,16 +65,4 @@ func checkHealth(w *world, f *facts) {
 			}
 		}
 	}
-}
-
-// postponesInOrder reports whether an ordered subscription has a postponed event. That waits in NATS, and does stall
-// its aggregate.
-func (w *world) postponesInOrder(f *facts, subscription string) bool {
-	r := w.reader(subscription)
-	if r == nil || w.phase != healed || !w.history.has("ordered") {
-		return false
-	}
-	return slices.ContainsFunc(w.events, func(e *event) bool {
-		return len(f.effectsOf(r.name, e.Mark)) == 0 && w.waitsItself(f, r, e) == "is postponed"
-	})
 }

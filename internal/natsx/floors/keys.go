@@ -29,6 +29,7 @@ const (
 // Other documents.
 const (
 	Process     Kind = "process."         // a running process, by its instance
+	Cancel      Kind = "cancel."          // the runs that operators have cancelled in such a process
 	Queue       Kind = "queue."           // a webhook endpoint's queue, by its name
 	QueueGaps   Kind = "queue-gaps."      // the events that such a queue has missed
 	OutboxName  Kind = "outbox-name."     // an outbox's name, by its source id, for users who cannot read mesh-admin

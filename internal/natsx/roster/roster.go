@@ -69,6 +69,10 @@ type SubscriptionInfo struct {
 	// SurplusSince is when the oldest event was stored that an ordered subscription holds for a slow tenant's turn.
 	SurplusSince time.Time `json:"surplusSince,omitzero"`
 
+	// Load is nil before 0.7, and for webhooks.
+	Load      *Load      `json:"load,omitempty"`
+	Postponed *Postponed `json:"postponed,omitempty"`
+
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.
@@ -123,7 +127,7 @@ func DeleteStale(ctx context.Context, bucket *kv.Bucket, now time.Time) error {
 			return err
 		}
 	}
-	return nil
+	return deleteOldCancellations(ctx, bucket, now)
 }
 
 // Handles reports whether a process has a handler for exactly this consumer and event type, which may be "*".

@@ -27,6 +27,7 @@ type Run struct {
 	PastTimeout  bool      `json:"pastTimeout,omitempty"` // the handler ignores its context, and the attempt has failed
 	Fair         bool      `json:"fair,omitempty"`        // the subscription has FairBy; false before 0.7
 	Tenant       string    `json:"tenant,omitempty"`      // with Fair; empty for an event without the header
+	CanCancel    bool      `json:"canCancel,omitempty"`   // false before 0.7, and for batches and webhooks
 
 	Instance string `json:"-"` // set by [Runs]
 }

@@ -25,7 +25,7 @@ export function replayEvent({ id, name, etag, after }: Target, pausedSubscriptio
 
 export function skipEvent({ id, name, etag, after }: Target, runningOn?: string): void {
   const effect = runningOn
-    ? `A skip does not stop the handler that is running on ${runningOn}. It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, restart that process.`
+    ? `A skip does not stop the handler that is running on ${runningOn}. It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, cancel the run instead, or restart that process.`
     : 'The event will not be delivered to its handler.';
   act({
     title: `Skip ${name}?`, text: `${effect} You can replay ${runningOn ? 'the event' : 'it'} until its retention period ends.`, button: 'Skip', danger: true, reason: 'required',

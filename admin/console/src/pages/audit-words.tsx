@@ -8,7 +8,7 @@ import { count } from '../words';
 // A bulk request only starts a job, which may refuse every record.
 const verbs: Record<string, string> = {
   replayEvent: 'replayed event', skipEvent: 'skipped event', failEvent: 'marked as failed event', dispatchEvent: 'marked as handled event', enqueueEvent: 'wrote event',
-  replaceEvent: 'edited and replayed event',
+  replaceEvent: 'edited and replayed event', cancelRun: 'cancelled the run of event', cancelRunAndSkip: 'skipped event',
   replayEvents: 'asked to replay events', skipEvents: 'asked to skip events', failEvents: 'asked to mark events as failed', dispatchEvents: 'asked to mark events as handled',
   replayCommand: 'replayed command', skipCommand: 'skipped command', failCommand: 'marked as failed command', succeedCommand: 'marked as handled command', runCommand: 'started command', enqueueCommand: 'wrote command',
   replayCommands: 'asked to replay commands', skipCommands: 'asked to skip commands', failCommands: 'asked to mark commands as failed', succeedCommands: 'asked to mark commands as handled',
@@ -31,9 +31,13 @@ const verbs: Record<string, string> = {
 };
 
 const targets: [RegExp, string][] = [
-  [/(?<!Scheduled|Recurring)Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/Flow/, 'flows'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
+  [/(?<!Scheduled|Recurring)Event$|^cancelRun/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/Flow/, 'flows'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
   [/Webhook(?!EventType)/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'], [/TopicRetention$/, 'topics'],
 ];
+
+const cancelResults: Record<string, string> = {
+  stopped: 'its cancelled handler stopped', succeeded: 'its cancelled handler succeeded', running: 'its cancelled handler ran on', ended: 'its run had ended', unanswered: 'its process did not answer',
+};
 
 const infinitives: Record<string, string> = {
   replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', started: 'start', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
@@ -68,6 +72,7 @@ export function sentenceOf(e: Schemas['AuditEntry']): ComponentChildren {
       {e.actor || 'unknown'} {verb}{' '}
       {e.target && (page ? <a class="link" href={link(page, e.target)} title={e.target}>{targetOf(e)}</a> : targetOf(e))}{state}
       {e.code === 'repeated' && <span class="who"> (repeated request, not applied again)</span>}
+      {e.outcome === 'ok' && e.action.startsWith('cancelRun') && e.code !== 'repeated' && <span class="who"> ({cancelResults[e.code ?? ''] ?? e.code})</span>}
       {e.late && <span class="who"> (recorded after an outage)</span>}
       {e.reason && <span class="who"> <q>{e.reason}</q></span>}
       {e.count && <span class="who"> ({count(e.count, 'similar request')})</span>}

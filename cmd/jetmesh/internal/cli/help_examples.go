@@ -39,6 +39,7 @@ jetmesh events replay 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06 --reason "template ad
 jetmesh events replay --subscriber mail --per-second 200`,
 	"events skip": `jetmesh events skip --group 5e3f0c9a1b7d2468 --reason "test orders"
 jetmesh events skip --subscriber mail --status waiting --since 10m --reason "bad import"`,
+	"events cancel":             `jetmesh events cancel 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06 --retry`,
 	"dead ls":                   `jetmesh dead ls --subscriber stats`,
 	"dead replay":               `jetmesh dead replay 17`,
 	"subs ls":                   `jetmesh subs ls`,

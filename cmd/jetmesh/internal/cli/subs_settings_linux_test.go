@@ -31,7 +31,7 @@ func TestSubsShowNamesTheTenantsThatHoldSlots(t *testing.T) {
 	o.Write(e, e)
 	o.Relay(outbox.RelayConfig{})
 	for _, flags := range []string{"", direct} {
-		awaitScreen(t, "subs show billing"+flags, "slots acme: 2 held for over a second")
+		awaitScreen(t, "subs show billing"+flags, "held slots acme: 2 for over a second")
 		o.await("slotHolders", "subs show billing -o json"+flags)
 	}
 }

@@ -159,6 +159,7 @@ type subscriptionWithDetails struct {
 	PassedOver        []client.PassedOverType       `json:"passedOver,omitempty"`
 	Settings          []client.SubscriptionSettings `json:"settings,omitempty"`
 	SlotHolders       []client.TenantEvents         `json:"slotHolders,omitempty"`
+	Pace              *client.Pace                  `json:"pace,omitempty"`
 }
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
@@ -200,10 +201,11 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if err := from.AddDetails(ctx, &described, &sub, blocked, view.processes); err != nil {
 			return err
 		}
+		subview.Estimate(&described, nil) // only an admin server knows the backlog's past
 		if asJSON {
 			return settings.PrintJSON(out, subscriptionWithDetails{
 				subscriptionWithHealth{sub, *described.Health}, subview.BlockedKeys(blocked, subview.MaxBlocked),
-				described.BlockedAggregates, described.Hung, described.PassedOver, described.Settings, described.SlotHolders,
+				described.BlockedAggregates, described.Hung, described.PassedOver, described.Settings, described.SlotHolders, described.Pace,
 			})
 		}
 		t := operate.NewTable(out)

@@ -24,6 +24,7 @@ func newEvents(s *settings.Settings) *cobra.Command {
 		newEventsReplay(s),
 		newEventsReplace(s),
 		newEventsSkip(s),
+		newEventsCancel(s),
 		newEventsFail(s),
 		newEventsMarkHandled(s),
 	)

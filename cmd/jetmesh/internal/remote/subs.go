@@ -215,14 +215,15 @@ func showSubscription(c *adminCall, args []string) error {
 	})
 }
 
-// ShowDetails ends `subs show` with the settings, the tenants in its slots, blocked and held aggregates, hung handlers and passed-over event types.
+// ShowDetails ends `subs show` with the pace, the tenants in its slots, the settings, blocked and held aggregates, hung handlers and passed-over event types.
 func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
-	showSettings(t, w, sub.Settings)
+	showPace(t, w, sub)
 	for _, holder := range sub.SlotHolders {
 		if operate.Width(w) > 0 { // scripts read a pipe
-			t.Field("slots", fmt.Sprintf("%s: %d held for over a second", cmp.Or(holder.Tenant, "(none)"), holder.Events))
+			t.Field("held slots", fmt.Sprintf("%s: %d for over a second", cmp.Or(holder.Tenant, "(none)"), holder.Events))
 		}
 	}
+	showSettings(t, w, sub.Settings)
 	for i, key := range sub.BlockedKeys {
 		state := "blocked"
 		if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys

@@ -26,6 +26,7 @@ import { Blocked } from './blocked';
 import { type Row, rowOf } from './condition';
 import { Fails } from './fails';
 import { Notices } from './notices';
+import { Pace } from './pace';
 import { Runs } from './service';
 import { SlotHolders, Tenants } from './tenants';
 
@@ -70,8 +71,9 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
       </div>
       <CountList sub={sub} />
+      <Pace sub={sub} />
       <SlotHolders sub={sub} />
-      <Runs all={sub.running ?? []} />
+      <Runs all={sub.running ?? []} again={again} />
       <Blocked sub={sub} again={again} />
       {may('outbox:event:view') && <Fails sub={sub} />}
       <Tenants sub={sub} />

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 
+import { CancelButtons } from '../../actions/cancel';
 import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { inScope } from '../../api/outboxes';
@@ -10,6 +11,7 @@ import { displayName } from '../../parts/names';
 import { Mark } from '../../parts/status';
 import { Ago } from '../../parts/when';
 import { link } from '../../router';
+import { now, second } from '../../time';
 import { count, list } from '../../words';
 
 export type Service = Schemas['Service'];
@@ -71,18 +73,24 @@ function Processes({ all, open }: { all: Service['processes']; open: boolean }):
   );
 }
 
-/** Running handlers, the longest first. named says the subscriber of each. */
-export function Runs({ all, named }: { all: Service['running']; named?: boolean }): JSX.Element | null {
+/** A shorter run would probably end while its dialog is open. */
+const cancellableAfter = 10 * second;
+
+/** Running handlers, the longest first. named says the subscriber of each. With again, a long run can be cancelled. */
+export function Runs({ all, named, again }: { all: Service['running']; named?: boolean; again?: () => void }): JSX.Element | null {
   if (all.length === 0) return null;
   return (
     <ul class="runs" aria-label="Handlers that have run longest">
       {all.map((run) => (
         <li class="need-s" key={[run.subscription, run.eventId, run.instance, run.attempt].join()}>
           <Sign shape={run.pastTimeout ? 'dead' : 'running'} />
-          <span class="dim">
-            {named && `${displayName(run.subscription)}: `}<a class="link" href={link('events', run.eventId)}>{run.eventType}</a> has been running
-            for <b><Ago at={run.since} /></b> on {run.instance}{run.pastTimeout && ', past its timeout'}
-          </span>
+          <div>
+            <span class="dim">
+              {named && `${displayName(run.subscription)}: `}<a class="link" href={link('events', run.eventId)}>{run.eventType}</a> has been running
+              for <b><Ago at={run.since} /></b> on {run.instance}{run.pastTimeout && ', past its timeout'}
+            </span>
+            {again && run.canCancel && now.value - Date.parse(run.since) >= cancellableAfter && <div class="btns"><CancelButtons run={run} after={again} /></div>}
+          </div>
         </li>
       ))}
     </ul>

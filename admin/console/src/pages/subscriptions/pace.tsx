@@ -1,0 +1,34 @@
+import type { JSX } from 'preact';
+
+import type { Schemas } from '../../api/client';
+import { Ago } from '../../parts/when';
+import { second, span } from '../../time';
+import { count, number } from '../../words';
+import type { Subscription } from './condition';
+
+/** How fast the subscriber works, and when it will have caught up. */
+export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
+  const p = sub.pace;
+  if (!p) return sub.settings ? <p class="dim">Its slots and run time are unknown, because a process is from before 0.7.</p> : null;
+  const backlog = backlogText(p);
+  return (
+    <section class="sec" aria-label="Pace">
+      <dl class="kv">
+        <dt>Slots</dt><dd>{number(p.busy)} of {number(p.slots)} busy</dd>
+        <dt>Run time</dt>
+        <dd>
+          {p.runSeconds ? span(p.runSeconds * second) : 'No run has ended in the last minute'}
+          {p.earlierRunSeconds && p.earlierAt && <span class="dim">; it was {span(p.earlierRunSeconds * second)} <Ago at={p.earlierAt} /> ago</span>}
+        </dd>
+        <dt>Rate</dt><dd>{count(p.perMinute, 'event')} a minute</dd>
+        {backlog && <><dt>Backlog</dt><dd>{backlog}</dd></>}
+      </dl>
+    </section>
+  );
+}
+
+function backlogText({ trend, catchUpSeconds }: Schemas['Pace']): string {
+  if (trend === 'not-falling') return 'Not catching up';
+  if (!catchUpSeconds) return '';
+  return `Caught up in about ${span(catchUpSeconds * second)}${trend ? '' : ', if no more events arrive'}`;
+}

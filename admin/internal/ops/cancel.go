@@ -1,0 +1,113 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/upkeep"
+	"jetmesh/outbox"
+)
+
+// cancelWait is how long a request waits for the cancelled handler to return.
+const cancelWait = 10 * time.Second
+
+// CancelRun ends the context of the handler that runs on an event. The event then runs again.
+func (s *Handlers) CancelRun(ctx context.Context, r handler.In[client.CancelRunParams, client.CancelAction]) (handler.Out, error) {
+	run, err := s.runToCancel(ctx, r.Id, r.Body.Subscription)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	return s.cancel(ctx, run, false)
+}
+
+// CancelRunAndSkip skips an event, and then ends the context of its handler.
+func (s *Handlers) CancelRunAndSkip(ctx context.Context, r handler.In[client.CancelRunAndSkipParams, client.CancelAction]) (handler.Out, error) {
+	run, err := s.runToCancel(ctx, r.Id, r.Body.Subscription)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	if run.Tap {
+		return handler.Out{}, cannotCancel("%s is a tap, and a skip applies only to an event's owner: cancel the run and retry the event", run.Subscription)
+	}
+	row, _, err := s.Schema.Get(ctx, s.DB, r.Id)
+	if err == nil && row.Status != outbox.StatusSkipped {
+		_, _, err = s.decideEvent(ctx, r.Id, "", outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
+	}
+	if err != nil {
+		return handler.Out{}, err
+	}
+	return s.cancel(ctx, run, true)
+}
+
+// runToCancel finds the event's latest run. Without a subscription, the owner's comes first.
+func (s *Handlers) runToCancel(ctx context.Context, eventID, subscription string) (roster.Run, error) {
+	processes, err := upkeep.Processes(ctx, s.Mesh)
+	if err != nil {
+		return roster.Run{}, err
+	}
+	runs := slices.DeleteFunc(roster.Runs(processes, s.Mesh.Now()), func(run roster.Run) bool {
+		return !strings.EqualFold(run.EventID, eventID) || subscription != "" && run.Subscription != subscription
+	})
+	if slices.ContainsFunc(runs, func(run roster.Run) bool { return !run.Tap }) {
+		runs = slices.DeleteFunc(runs, func(run roster.Run) bool { return run.Tap })
+	}
+	if len(runs) == 0 {
+		return roster.Run{}, cannotCancel("no process reports a running handler for this event; a report takes up to three seconds")
+	}
+	run := runs[len(runs)-1]
+	if i := slices.IndexFunc(runs, func(other roster.Run) bool { return other.Subscription != run.Subscription }); i >= 0 {
+		return run, cannotCancel("the taps %s and %s both run this event: name one as the subscriber", runs[i].Subscription, run.Subscription)
+	}
+	if !run.CanCancel {
+		return run, cannotCancel("this run cannot be cancelled: it is a batch or a webhook, or process %s is from before 0.7; wait for its Timeout, or restart that process", run.Instance)
+	}
+	return run, nil
+}
+
+func cannotCancel(format string, args ...any) error {
+	return problem.New(409, problem.CodeConflict, fmt.Sprintf(format, args...))
+}
+
+func (s *Handlers) cancel(ctx context.Context, run roster.Run, skipped bool) (_ handler.Out, err error) {
+	result := roster.RunsOn // its Timeout has ended the context
+	if !run.PastTimeout {
+		bucket := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket())
+		if result, err = roster.Cancel(ctx, bucket, run, s.Mesh.Now(), min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
+			return handler.Out{}, err
+		}
+	}
+	return handler.Out{Body: client.CancelledRun{Run: subview.HandlerOf(run), Code: string(result), Text: cancelText(run, result, skipped)}}, nil
+}
+
+func cancelText(run roster.Run, result roster.CancelResult, skipped bool) string {
+	next, done := "The event runs again in a second, and has lost no attempt.", "The event is handled."
+	if skipped {
+		next = "The event is skipped."
+		done = "Its effects stand, although the event was skipped first."
+	}
+	switch result {
+	case roster.Stopped:
+		return "The handler has stopped. " + next
+	case roster.Succeeded:
+		return "The handler returned nil, so it has succeeded. " + done
+	case roster.EndedFirst:
+		next = "The run had ended already."
+	case roster.RunsOn:
+		next = "The handler ignores its context, and runs on. To stop it, restart process " + run.Instance + "."
+	default:
+		next = "Process " + run.Instance + " has not answered. It cancels the run once it reads the request."
+	}
+	if skipped {
+		next += " The event is skipped."
+	}
+	return next
+}

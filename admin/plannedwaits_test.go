@@ -1,0 +1,135 @@
+//go:build full
+
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/retry"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func (o *onCall) expectNobodyCalled() {
+	o.t.Helper()
+	overview := look[client.Overview](o, "/overview")
+	if slices.ContainsFunc(overview.Causes, func(c client.Cause) bool { return c.NeedsPerson }) {
+		o.t.Errorf("the overview calls a person: %+v", overview.Causes)
+	}
+}
+
+// writeFor writes one event for each aggregate id, and returns their ids.
+func (o *onCall) writeFor(consumer string, aggregates ...string) (ids []string) {
+	for _, aggregate := range aggregates {
+		e := meshtest.Event(consumer)
+		e.AggregateID = aggregate
+		ids = append(ids, o.Write(e)[0].Row.ID)
+	}
+	return ids
+}
+
+// stalledEvents returns the consumers of which doctor says that an event makes no progress.
+func (o *onCall) stalledEvents() (consumers []string) {
+	for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
+		if f.Check == "outbox.stalled" && f.Level != "ok" {
+			consumers = append(consumers, f.Subject)
+		}
+	}
+	return consumers
+}
+
+func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		var throttled atomic.Bool
+		sub := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+			if d.AggregateID == "blocked" && throttled.Load() {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return mesh.Postpone(20*time.Second, errors.New("not paid yet"))
+		})
+		sub.Ordered = true
+		sub.Concurrency = 2
+		sub.Timeout = 10 * time.Second
+		o.Handle(sub)
+		o.writeFor("shipping", "1", "2", "3", "1", "1")
+		for _, wait := range []time.Duration{140 * time.Second, 5 * time.Minute} {
+			time.Sleep(wait)
+			if h := look[client.Subscription](o, "/subscriptions/shipping").Health; h.State == "stalled" || h.State == "behind" {
+				t.Fatalf("shipping is %s: %+v", h.State, *h.Conditions)
+			}
+			o.expectNobodyCalled()
+			if got := o.stalledEvents(); len(got) > 0 {
+				t.Fatalf("doctor calls %v stalled", got)
+			}
+		}
+		throttled.Store(true)
+		o.writeFor("shipping", "blocked", "blocked", "blocked")
+		time.Sleep(100 * time.Second)
+		o.expectHealth("shipping", "stalled attention")
+	})
+}
+
+func TestEventBehindAPlannedRetryIsNotCalledStalled(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		for _, consumer := range []string{"ordered", "limited"} {
+			sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+				return mesh.RetryAfter(time.Hour, errors.New("the carrier is closed"))
+			})
+			sub.Ordered = consumer == "ordered"
+			if !sub.Ordered {
+				sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
+			}
+			o.Handle(sub)
+			o.writeFor(consumer, "1")
+			time.Sleep(5 * time.Second)
+			o.writeFor(consumer, "1")
+		}
+		time.Sleep(3 * time.Minute)
+		if got := strings.Join(o.stalledEvents(), " "); got != "limited" {
+			t.Errorf("doctor calls %q stalled, want only the subscriber that keeps no order", got)
+		}
+	})
+}
+
+func TestReplicaWhoseSlotsHoldLongJobsCallsNobody(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		start := func(instance string, takes time.Duration) {
+			service := *o.Env
+			service.Mesh.Instance = instance
+			sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return retry.Sleep(ctx, takes) })
+			sub.Concurrency = 1
+			service.Handle(sub)
+		}
+		start("slow", 8*time.Minute)
+		o.write("export", 1)
+		time.Sleep(5 * time.Second)
+		start("quick", 10*time.Second)
+		o.write("export", 20)
+		time.Sleep(2 * time.Minute)
+		o.expectNobodyCalled()
+	})
+}
+
+func TestJobsThatAlwaysTakeLongGetNoNotice(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return retry.Sleep(ctx, 80*time.Second) })
+		sub.Concurrency = 1
+		o.Handle(sub)
+		o.write("export", 5)
+		time.Sleep(155 * time.Second)
+		o.expectHealth("export", "healthy ok")
+	})
+}

@@ -1,0 +1,46 @@
+package remote
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+func newEventsCancel(s *settings.Settings) *cobra.Command {
+	var retry, skip bool
+	var subscriber string
+	cmd := newAction(s, eventResource, action{name: "cancel", short: "Cancel a running handler, and retry or skip its event",
+		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+			body := client.CancelAction{Subscription: subscriber, Reason: a.reason}
+			if skip {
+				return c.CancelRunAndSkip(ctx, id, body, client.CancelRunAndSkipParams{IdempotencyKey: a.idempotencyKey(id)})
+			}
+			return c.CancelRun(ctx, id, body, client.CancelRunParams{IdempotencyKey: a.idempotencyKey(id)})
+		},
+		describe: func(_ *operate.Table, answer any) string {
+			cancelled := answer.(client.CancelledRun)
+			return "in " + cancelled.Run.Subscription + ": " + cancelled.Text
+		}})
+	cmd.Long = `Cancel a running handler, and retry or skip its event. jetmesh subs show lists the running handlers.
+
+This ends the handler's context, and waits up to ten seconds for the handler to return. A handler that still returns nil has succeeded. A call that the handler has made may have taken effect.`
+	cmd.Flags().BoolVar(&retry, "retry", false, "run the event again; it loses no attempt, and keeps its order")
+	cmd.Flags().BoolVar(&skip, "skip", false, "skip the event")
+	cmd.Flags().StringVar(&subscriber, "subscriber", "", "cancel the run of this subscriber, if a tap runs the event too")
+	settings.CommandLineOnly(cmd, "retry", "skip", "subscriber")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if err := eventResource.oneOrMore()(cmd, args); err != nil {
+			return err
+		}
+		if retry == skip {
+			return settings.NewUsageError(errors.New("what happens to the event? Give either --retry or --skip"))
+		}
+		return nil
+	}
+	return cmd
+}

@@ -1,0 +1,125 @@
+package consume
+
+import (
+	"math"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"jetmesh/internal/natsx/roster"
+)
+
+const (
+	loadWindow = time.Minute      // of the run time and the rate
+	busyWindow = 10 * time.Second // of the busy slots
+)
+
+// A loadMeter measures a runner's work for the subscriber's page. A run only raises counters, which are sampled each
+// second.
+type loadMeter struct {
+	runs, handled, runTime atomic.Int64
+
+	mu      sync.Mutex
+	samples []loadSample // the oldest first
+}
+
+type loadSample struct {
+	at                     time.Time
+	busy                   int
+	runs, handled, runTime int64
+}
+
+func (m *loadMeter) noteRun(took time.Duration, succeeded bool) {
+	m.runTime.Add(int64(took))
+	m.runs.Add(1)
+	if succeeded {
+		m.handled.Add(1)
+	}
+}
+
+// meanRunTime is that of all runs so far, or 0.
+func (m *loadMeter) meanRunTime() time.Duration {
+	return time.Duration(m.runTime.Load() / max(m.runs.Load(), 1))
+}
+
+func (m *loadMeter) sample(now time.Time, busy int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.samples = slices.DeleteFunc(m.samples, func(s loadSample) bool { return now.Sub(s.at) > loadWindow })
+	m.samples = append(m.samples, loadSample{now, busy, m.runs.Load(), m.handled.Load(), m.runTime.Load()})
+}
+
+func (m *loadMeter) read(slots int) *roster.Load {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	load := &roster.Load{Slots: slots}
+	if len(m.samples) < 2 {
+		return load
+	}
+	first, last := m.samples[0], m.samples[len(m.samples)-1]
+	recent := m.samples[slices.IndexFunc(m.samples, func(s loadSample) bool { return last.at.Sub(s.at) < busyWindow }):]
+	busy := 0
+	for _, s := range recent {
+		busy += s.busy
+	}
+	load.Busy = math.Round(10*float64(busy)/float64(len(recent))) / 10
+	load.Runs = int(last.runs - first.runs)
+	load.RunTime = time.Duration((last.runTime - first.runTime) / int64(max(load.Runs, 1)))
+	// After an idle time, the rate is that since the work began.
+	for _, s := range m.samples[:len(m.samples)-len(recent)] {
+		if s.busy == 0 && s.runs == first.runs && load.Busy >= float64(slots)/2 {
+			first = s
+		}
+	}
+	load.PerMinute = int(math.Round(float64(last.handled-first.handled) / last.at.Sub(first.at).Minutes()))
+	return load
+}
+
+// usableSlots is how many calls one tenant, or a subscription without tenants, can have in this process.
+func (r *runner) usableSlots() int {
+	if r.gatherer != nil {
+		return r.sub.limitedCalls()
+	}
+	slots := r.slots.shares.capacity - r.slots.shares.reserve
+	if shared := r.sub.sharedConnections; shared > 0 {
+		slots = min(slots, shared)
+	}
+	return slots
+}
+
+// describeWork returns subs with their load and their waiting events, as they are now.
+func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.SubscriptionInfo {
+	subs = slices.Clone(subs)
+	for i, r := range pool.listRunners() {
+		slots := r.usableSlots()
+		if r.order != nil {
+			if _, active := r.activity(); !active {
+				slots = 0
+			}
+			subs[i].Postponed = r.order.postponed()
+			if r.sub.FairBy != "" { // NATS cannot tell the surplus from the retries
+				subs[i].SurplusSince = r.slots.surplusSince()
+			}
+		}
+		if r.sub.Budget == nil { // webhook endpoints have figures of their own
+			subs[i].Load = r.load.read(slots)
+		}
+	}
+	return subs
+}
+
+// isWorkWorthReporting reports whether the stored record would mislead until the next heartbeat.
+func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
+	for i := range now {
+		was, is := &stored[i], &now[i]
+		if is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
+			return true
+		}
+		if was.Load != nil && (was.Load.Slots != is.Load.Slots || was.Load.Runs == 0 && is.Load.Runs > 0) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,41 @@
+package roster
+
+import "time"
+
+// Load describes a subscription's recent work in a [Process].
+type Load struct {
+	Slots     int           `json:"slots"`               // handlers that can run at once; 0 if it is ordered, and not active here
+	Busy      float64       `json:"busy,omitempty"`      // running handlers, on average over ten seconds
+	Runs      int           `json:"runs,omitempty"`      // that have ended within the last minute
+	RunTime   time.Duration `json:"runTime,omitempty"`   // their mean
+	PerMinute int           `json:"perMinute,omitempty"` // events handled
+}
+
+// IsHigh reports whether at least half of the slots are busy. The process then reports more often.
+func (l *Load) IsHigh() bool { return l != nil && l.Slots > 0 && l.Busy >= float64(l.Slots)/2 }
+
+// MaxPostponedIDs bounds [Postponed].IDs.
+const MaxPostponedIDs = 100
+
+// Postponed describes the events that an ordered subscription's handlers have postponed. They wait in the process, and
+// nothing else stores that. It has no reasons, because erasure would miss them.
+type Postponed struct {
+	Events    int      `json:"events"`
+	Followers int      `json:"followers,omitempty"` // later events of their aggregates
+	IDs       []string `json:"ids"`                 // the oldest first
+}
+
+// PostponedInOrder returns the postponed events by subscription. After a takeover, the latest report counts.
+func PostponedInOrder(processes []Process, now time.Time) map[string]Postponed {
+	all, seenAt := map[string]Postponed{}, map[string]time.Time{}
+	for i := range processes {
+		p := &processes[i]
+		for _, sub := range p.Subscriptions {
+			if sub.Postponed != nil && now.Sub(p.SeenAt) <= GoneAfter && p.SeenAt.After(seenAt[sub.Name]) {
+				all[sub.Name] = *sub.Postponed
+				seenAt[sub.Name] = p.SeenAt
+			}
+		}
+	}
+	return all
+}
