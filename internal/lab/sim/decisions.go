@@ -23,6 +23,7 @@ var decisions = feature{
 			_, err := w.admin(db).DispatchEvent(call(), row.Id, client.Action{Reason: "the history says so"})
 			return w.decided(row, false, err)
 		})},
+		{"cancel-run {mark} then={retry|retry|skip}", 1, onRow(cancelRun)},
 		{"drop-scheduled {mark} at={outbox}", 1, dropScheduled},
 		{"replay-letter {mark} pick={|1} at={outbox}", 2, onLetter(false)},
 		{"discard-letter {mark} pick={|1} at={outbox}", 1, onLetter(true)},
@@ -35,7 +36,7 @@ var decisions = feature{
 		"steps-edit":   "admin:record admin:commit admin:change relay:event",
 	},
 	next: map[string]string{
-		"retrying": "replay skip edit mark-failed", "running": "skip mark-failed mark-dispatched replay", "lagging": "skip", "failing": "skip replay mark-failed",
+		"retrying": "replay skip edit mark-failed", "running": "skip mark-failed mark-dispatched replay cancel-run", "stuck": "cancel-run", "lagging": "skip", "failing": "skip replay mark-failed",
 		"exhausted": "replay skip edit edit replay-letter discard-letter replay-all", "handled": "replay", "scheduled": "drop-scheduled",
 		"asking": "skip replay drop-scheduled", "awaiting": "skip give-up", "undoing": "skip replay", "unheard": "skip skip mark-dispatched replay",
 		"edit": "replay-letter replay-letter replay replay-all edit", "skip": "replay-letter replay edit", "replay": "skip edit replay",
@@ -120,6 +121,22 @@ func (w *world) lift(consumer, mark string) {
 func (w *world) skip(db *database, row client.Event) bool {
 	_, err := w.admin(db).SkipEvent(call(), row.Id, client.Action{Reason: "the history says so"})
 	return w.decided(row, false, err)
+}
+
+// cancelRun waits until a run can have been reported. A stuck event that is retried must keep all its attempts.
+func cancelRun(w *world, l line, db *database, row client.Event) bool {
+	time.Sleep(3 * time.Second)
+	began, why := time.Now(), client.CancelAction{Reason: "the history says so"}
+	if l.arg("then") == "skip" {
+		_, err := w.admin(db).CancelRunAndSkip(call(), row.Id, why)
+		return w.decided(row, false, err)
+	}
+	answer, err := w.admin(db).CancelRun(call(), row.Id, why)
+	if e := w.event(row.TraceId); answer.Code == "stopped" && !answer.Run.Tap && answer.Run.Attempt == 1 && e != nil && e.Script == "stuck" && time.Since(answer.Run.Since) < handlerTimeout {
+		state := stateOf[decisionState](w)
+		state.resets = append(state.resets, decision{consumer: row.Consumer, mark: row.TraceId, eventID: row.Id, since: began})
+	}
+	return err == nil
 }
 
 func edit(w *world, _ line, db *database, row client.Event) bool {
@@ -249,7 +266,7 @@ func (w *world) skippedMark(mark string) bool {
 	return slices.Contains(stateOf[decisionState](w).skipped, mark)
 }
 
-// checkResets: after a replay that resets the attempts, the handler is told that it has all of them again.
+// checkResets: after a cancelled first run, or a replay that resets the attempts, the handler is told that it has all of them again.
 func checkResets(w *world, f *facts) {
 	for _, reset := range stateOf[decisionState](w).resets {
 		runs := filter(f.runsOf(reset.consumer, reset.mark), func(r run) bool { return r.eventID == reset.eventID && !r.began.Before(reset.since) })
@@ -261,7 +278,7 @@ func checkResets(w *world, f *facts) {
 		spentUnseen := next.settings["batch"] != "0" || w.timesMarked(e.Mark) > 0 || w.mayHaveAwaitedNote(f, e, next)
 		excused := spentUnseen || w.shaken(reset.since, next.began, "admin", "relay", "handler")
 		if w.checks("attempts", excused, reset) && next.last-next.attempt+1 < maxAttempts {
-			w.fail("attempts", reset.consumer, "after a reset, attempt %d of %s is told that %d is the last", next.attempt, e.Mark, next.last)
+			w.fail("attempts", reset.consumer, "after a reset or a cancelled run, attempt %d of %s is told that %d is the last", next.attempt, e.Mark, next.last)
 		}
 	}
 }

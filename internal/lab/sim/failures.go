@@ -14,7 +14,7 @@ import (
 var failures = feature{
 	name: "failures",
 	words: map[string]string{
-		"script":          "_ _ flaky fail fail poison bad postpone tomorrow panic hang slow write",
+		"script":          "_ _ flaky fail fail poison bad postpone tomorrow panic hang stuck slow write",
 		"steps-retrying":  "handler:record handler:record handler:read handler:outcome handler:ack handler:commit relay:event relay:commit",
 		"steps-exhausted": "handler:letter handler:record handler:outcome handler:ack relay:commit",
 		"steps-failing":   "handler:record handler:outcome handler:ack",
@@ -24,6 +24,7 @@ var failures = feature{
 	situations: []situation{
 		{name: "retrying", lines: "{emit} script={fail|fail|flaky|postpone|tomorrow}; {emit}; until {mark} failed"},
 		{name: "exhausted", lines: "{emit} script={poison|poison|bad|fail}; {emit}; until {mark} exhausted; wait 300ms"},
+		{name: "stuck", lines: "{emit} script=stuck; {emit}; until {mark} running"},
 		{name: "running", lines: "{emit} script={slow|slow|hang}; {emit}; until {mark} running"},
 		{name: "failing", lines: "{emit} script={flaky|flaky|fail}; {emit}; until {mark} running"},
 		{name: "recovered", lines: "{emit} script=flaky; until {mark} handled; wait 300ms"},
@@ -64,7 +65,7 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		for !w.mended.Load() {
 			time.Sleep(time.Second)
 		}
-	case p.Script == downScript && stateOf[fairState](w).down.Load():
+	case p.Script == "stuck" && earlier == 0, p.Script == downScript && stateOf[fairState](w).down.Load():
 		<-ctx.Done()
 	case p.Script == heavyScript:
 		time.Sleep(heavyTime)

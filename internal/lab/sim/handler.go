@@ -211,6 +211,9 @@ func (r *run) end(ctx context.Context, script string, err error) {
 	case err == nil:
 	case r.reader == "hook": // a sender retries any answer, with a backoff of its own
 		r.again = 24 * time.Hour
+	case context.Cause(ctx) != ctx.Err(): // an operator has cancelled the run
+		r.postponed = true
+		r.again = time.Second + r.settings.duration("poll")
 	case errors.As(err, new(*mesh.PermanentError)):
 	case errors.As(err, new(*mesh.PostponedError)):
 		r.postponed = true
