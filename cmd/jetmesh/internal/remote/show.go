@@ -42,7 +42,24 @@ func (p recordContent) show(t *operate.Table) {
 	}
 }
 
-func showAttempts(t *operate.Table, name string, attempts []client.Attempt) {
+// shownStacks are the stacks that a terminal has got for one record.
+type shownStacks map[string]bool
+
+// show gives a terminal each stack once, in its own lines. A pipe gets it as one field.
+func (shown shownStacks) show(t *operate.Table, stack string) {
+	t.Field("stack", operate.DualText{Piped: stack})
+	if shown[stack] {
+		return
+	}
+	shown[stack] = true
+	name := "stack"
+	for line := range strings.SplitSeq(stack, "\n") {
+		t.Field(name, operate.DualText{Terminal: strings.ReplaceAll(line, "\t", "  ")})
+		name = ""
+	}
+}
+
+func showAttempts(t *operate.Table, name string, attempts []client.Attempt, stacks shownStacks) {
 	for _, a := range attempts {
 		text := fmt.Sprintf("%d", a.Attempt)
 		if a.Generation > 0 {
@@ -60,7 +77,7 @@ func showAttempts(t *operate.Table, name string, attempts []client.Attempt) {
 		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, errorText(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
 	}
 	if n := len(attempts); n > 0 {
-		t.Field("stack", attempts[n-1].Stack) // set only if the handler panicked
+		stacks.show(t, attempts[n-1].Stack) // set only if the handler panicked
 	}
 }
 
@@ -111,7 +128,8 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("settled", e.SettledAt)
 	showWithheld(t, e.Withheld)
 	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)
-	showAttempts(t, "attempt", e.Attempts)
+	stacks := shownStacks{}
+	showAttempts(t, "attempt", e.Attempts, stacks)
 	for _, r := range e.Records {
 		name, state := t.Subscription(r.Subscription), t.Text(stateCell(r.Status, r.NextRetryAt))
 		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", name, state, r.Generation, countOfLimit(r.RetryCount, " of ", r.MaxRetries))
@@ -131,7 +149,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 			text += " because: " + r.Reason
 		}
 		t.Field("at subscription", text)
-		showAttempts(t, name+"'s attempt", r.Attempts)
+		showAttempts(t, name+"'s attempt", r.Attempts, stacks)
 	}
 	for _, seq := range e.DeadLetters {
 		t.Field("dead letter", seq)
@@ -166,7 +184,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 		t.Field("dropped", "everything else, because the commands bucket was half full")
 	}
 	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)
-	showAttempts(t, "attempt", e.Attempts)
+	showAttempts(t, "attempt", e.Attempts, shownStacks{})
 }
 
 func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
@@ -190,5 +208,5 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("died", d.DiedAt)
 	showWithheld(t, d.Withheld)
 	recordContent{d.ContentType, d.Headers, d.Payload, d.PayloadBase64, d.PayloadHidden}.show(t)
-	showAttempts(t, "attempt", d.Attempts)
+	showAttempts(t, "attempt", d.Attempts, shownStacks{})
 }
