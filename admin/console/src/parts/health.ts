@@ -24,6 +24,12 @@ export function lookOf(h: Health | undefined): Look {
   return { shape, word, rank };
 }
 
+/** Adds the pause that a worse condition hides. A rebuild pauses by itself. */
+export function withPause<T extends Look>(look: T, h: Health | undefined): T {
+  const hidden = !look.word.startsWith('paused') && h?.state !== 'rebuilding' && h?.conditions?.some((c) => c.state === 'paused');
+  return hidden ? { ...look, word: `${look.word}, paused` } : look;
+}
+
 /** "26 min": how long the oldest event has waited, or ''. */
 export function oldestWait(h: Health | undefined): string {
   return h?.oldestAt && h.waiting > 0 ? span(now.value - Date.parse(h.oldestAt)) : '';

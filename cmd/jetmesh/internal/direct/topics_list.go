@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
@@ -135,7 +136,8 @@ func printSubscribers(w io.Writer, list topics.Listing, health subhealth.Subscri
 				start = "oldest"
 			}
 			verdict, waiting := health.Of(s, &t, list.Outboxes)
-			table.Row(t.Type, s.Consumer, start, s.Lag, waiting, subscriberState(s), operate.HealthWithAge(subview.Health(verdict)))
+			h := subview.Health(verdict)
+			table.Row(t.Type, s.Consumer, start, s.Lag, waiting, subscriberState(s), remote.WithPause(operate.HealthWithAge(h), h))
 		}
 	}
 	return table.Flush()

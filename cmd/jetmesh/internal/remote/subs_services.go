@@ -152,12 +152,23 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 			if n.Waiting+n.Running+n.Retrying > 0 { // otherwise NATS has only the messages of skipped events
 				oldest = operate.Age(sub.Health.OldestAt)
 			}
-			t.Row(name, operate.Health(sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
+			t.Row(name, WithPause(operate.Health(sub.Health), sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
 				operate.Failing(n.Exhausted, n.Retrying), oldest, strings.Join(sub.EventTypes, ", "))
 			runs = append(runs, sub.Running...)
 		}
 	}
 	return cmp.Or(t.Flush(), showLongestRuns(w, runs, label))
+}
+
+// WithPause adds to a terminal's cell for h the pause that a worse condition hides.
+func WithPause(cell operate.DualText, h *client.SubscriptionHealth) operate.DualText {
+	if h == nil || h.Conditions == nil || h.State == subhealth.Paused || h.State == subhealth.Rebuilding { // a rebuild pauses by itself
+		return cell
+	}
+	if slices.ContainsFunc(*h.Conditions, func(c client.HealthCondition) bool { return c.State == subhealth.Paused }) {
+		cell.Terminal += ", paused"
+	}
+	return cell
 }
 
 func showLongestRuns(w io.Writer, runs []client.RunningHandler, label func(string) string) error {

@@ -1,6 +1,6 @@
 import type { Schemas } from '../../api/client';
 import { type Counts, countsOf } from '../../parts/counts';
-import { type Look, lookOf } from '../../parts/health';
+import { type Look, lookOf, withPause } from '../../parts/health';
 import { called } from '../../parts/subscriptions';
 import { clock } from '../../time';
 import type { Endpoint } from '../webhooks/endpoints';
@@ -41,5 +41,5 @@ function conditionOf(s: Subscription): Look {
   if (!s.health && s.counts?.exhausted) return { shape: 'dead', word: 'failing', rank: 3 }; // from an admin server before 0.4
   const look = lookOf(s.health);
   const until = s.pausedUntil && /^(\d\d:\d\d):\d\d$/.exec(clock(s.pausedUntil))?.[1]; // only a time of today fits the column
-  return look.word === 'paused' && until ? { ...look, word: `paused until ${until}` } : look;
+  return look.word === 'paused' && until ? { ...look, word: `paused until ${until}` } : withPause(look, s.health);
 }
