@@ -41,7 +41,7 @@ and handler. NAME is a service, event type or subscriber.`,
 		byService := !*types && p == client.GetMapParams{}
 		err := printOne(c, get, func(t *operate.Table, _ operate.Answer[client.MeshMap]) {
 			if byService {
-				showServices(t, m.Services)
+				showServices(t, &m)
 			} else {
 				showTypes(t, m.Types, p)
 			}
@@ -65,11 +65,12 @@ func (c *adminCall) getMap(ctx context.Context, p client.GetMapParams) (client.M
 	return m, err
 }
 
-func showServices(t *operate.Table, services []client.MapService) {
+func showServices(t *operate.Table, m *client.MeshMap) {
 	t.Header("SERVICE", "TYPES OUT", "OUT/MIN", "TYPES IN", "IN/MIN", "FAILING", "FLAGS", "SENDS TO")
 	t.Terminal(operate.Whole("SERVICE"), operate.Whole("TYPES OUT").Optional(3), operate.Whole("OUT/MIN"), operate.Whole("TYPES IN").Optional(4), operate.Whole("IN/MIN"), operate.Whole("FAILING"),
 		operate.Cut("FLAGS", 20).Optional(1), operate.Cut("SENDS TO", 16).Optional(2))
-	for _, s := range services {
+	troubles := troublesOfServices(m.Types)
+	for _, s := range m.Services {
 		var flags []string
 		if s.Unhandled > 0 {
 			flags = append(flags, fmt.Sprint(s.Unhandled, " unhandled"))
@@ -77,9 +78,36 @@ func showServices(t *operate.Table, services []client.MapService) {
 		if s.Idle > 0 {
 			flags = append(flags, fmt.Sprint(s.Idle, " idle"))
 		}
+		flagged := operate.DualText{Terminal: strings.Join(slices.Concat(troubles[s.Name], flags), ", "), Piped: strings.Join(flags, ", ")}
 		t.Row(s.Name, unlessZero(s.Writes), mapRate(s.OutPerMinute), unlessZero(s.Handles), mapRate(s.InPerMinute),
-			unlessZero(s.Retrying+s.Exhausted), strings.Join(flags, ", "), fewServices(s.SendsTo))
+			unlessZero(s.Retrying+s.Exhausted), flagged, fewServices(s.SendsTo))
 	}
+}
+
+// troublesOfServices returns, by service, the troubles of its subscriptions.
+func troublesOfServices(types []client.MapType) map[string][]string {
+	all := map[string][]string{}
+	for i := range types {
+		for _, h := range types[i].Handlers {
+			for _, trouble := range troublesOf(&h) {
+				if !slices.Contains(all[h.Service], trouble) {
+					all[h.Service] = append(all[h.Service], trouble)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// troublesOf says why a handler's subscription takes no events, or takes them late. It leaves out failures, which have a column.
+func troublesOf(h *client.MapHandler) (words []string) {
+	if h.Health != nil && !slices.Contains([]string{subhealth.Healthy, subhealth.Failing, subhealth.Retrying}, h.Health.State) {
+		words = append(words, strings.ReplaceAll(h.Health.State, "-", " "))
+	}
+	if h.State == client.MapPaused || h.State == client.MapStopped {
+		words = append(words, stateNotes[h.State])
+	}
+	return slices.Compact(words)
 }
 
 // showTypes prints a line for each handler of a type, and for each consumer that lacks one. The server selects whole
@@ -148,10 +176,10 @@ func handlerNote(h *client.MapHandler) operate.DualText {
 	if h.Kind == client.MapTap {
 		notes = append(notes, "tap")
 	}
-	with := func(note string) string { return strings.Trim(strings.Join(append(notes, note), ", "), ", ") }
+	with := func(more ...string) string { return strings.Trim(strings.Join(slices.Concat(notes, more), ", "), ", ") }
 	text := operate.DualText{Terminal: with(stateNotes[h.State]), Piped: with(stateNotes[h.State])}
-	if h.Health != nil && h.State != client.MapMissing && !slices.Contains([]string{subhealth.Healthy, subhealth.Failing, subhealth.Retrying}, h.Health.State) {
-		text.Terminal = with(strings.ReplaceAll(h.Health.State, "-", " ")) // the columns count failures by type
+	if h.State != client.MapMissing {
+		text.Terminal = with(troublesOf(h)...)
 	}
 	return text
 }
@@ -173,6 +201,9 @@ func printMapHints(c *adminCall, m *client.MeshMap, byService bool) {
 	case !byService && len(m.Types) == 0:
 		hint("No type matches.")
 	}
+	if byService && c.terminal() && slices.ContainsFunc(m.Types, arrivesAtStopped) {
+		hint("IN/MIN counts the events that arrive, also where no process handles them: see `jetmesh subs ls`.")
+	}
 	if !m.Complete {
 		hint("The map is incomplete. Types and rates of these outboxes are missing, so their handlers can look idle:")
 	}
@@ -181,6 +212,10 @@ func printMapHints(c *adminCall, m *client.MeshMap, byService bool) {
 			hint("  %s: %s", o.Name, cmp.Or(o.Detail, string(o.Reason)))
 		}
 	}
+}
+
+func arrivesAtStopped(t client.MapType) bool {
+	return slices.ContainsFunc(t.Handlers, func(h client.MapHandler) bool { return h.State == client.MapStopped && h.PerMinute > 0 })
 }
 
 // fewServices shortens a list of services on a terminal.

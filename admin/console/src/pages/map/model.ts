@@ -1,5 +1,5 @@
 import type { components } from '../../api/schema';
-import { lookOf } from '../../parts/health';
+import { lookOf, withPause } from '../../parts/health';
 import type { Shape } from '../../parts/icon';
 import { link } from '../../router';
 import { count, number } from '../../words';
@@ -92,17 +92,21 @@ export function conditionOfLoad(load: Pick<Load, 'retrying' | 'exhausted'>): Con
 
 const missing: Condition = { shape: 'failed', word: 'no handler', rank: 4 };
 
+const standstills: Partial<Record<Handler['state'], Condition>> = {
+  paused: { shape: 'skipped', word: 'paused', rank: 3 }, stopped: { shape: 'failed', word: 'no process', rank: 3 },
+};
+
 /** The verdict on a handler's subscription. Failures are left out: the map counts them by type. */
 function conditionOfSubscription(h: Handler): Condition | undefined {
-  if (!h.health) return h.state === 'paused' ? { shape: 'skipped', word: 'paused', rank: 3 } : undefined; // webhook endpoints
+  if (!h.health) return standstills[h.state]; // webhook endpoints
   const look = lookOf(h.health);
-  if (look.rank <= 0 || ['failing', 'retrying', 'blocked'].includes(look.word)) return undefined;
+  if (look.rank <= 0 || ['failing', 'retrying', 'blocked'].includes(look.word)) return standstills[h.state];
   return { ...look, rank: look.rank > 2 ? 7 : 3 };
 }
 
 export function conditionOfHandler(h: Handler): Condition {
   const found = [conditionOfSubscription(h), conditionOfLoad(h), h.state === 'missing' ? missing : undefined, h.idle ? idle : undefined];
-  return worst(found.filter((c) => c !== undefined));
+  return withPause(worst(found.filter((c) => c !== undefined)), h.health);
 }
 
 /** A topic without subscribers loses nothing, so it is no warning. */

@@ -55,7 +55,7 @@ export function Services({ services, types }: { services: Service[]; types: MapT
 }
 
 const typeColumns: readonly Column<MapType>[] = [
-  { head: 'State', class: 'c3', width: 'w-of', cell: (t) => mark(conditionOfType(t)) },
+  { head: 'State', class: 'c3', width: 'w-name', cell: (t) => mark(conditionOfType(t)) },
   { head: 'Type', class: 'main-cell c1', cell: (t) => <a href={typeLink(t.eventType)}>{typeName(t)}</a> },
   { head: 'From', class: 'dim c5', cell: (t) => few(t.writers.map((w) => w.service)) },
   { head: 'Handled by', class: 'dim c4', cell: (t) => few(t.handlers.filter((h) => h.state !== 'missing').map((h) => h.service)) },
@@ -84,7 +84,7 @@ function subscription({ handler: h }: HandlerRow): JSX.Element {
 }
 
 const handlerColumns: readonly Column<HandlerRow>[] = [
-  { head: 'State', class: 'c3', width: 'w-of', cell: state },
+  { head: 'State', class: 'c3', width: 'w-name', cell: state },
   { head: 'Type', class: 'main-cell c1', cell: (r) => <a href={typeLink(r.type.eventType)}>{typeName(r.type)}</a> },
   { head: 'From', class: 'dim c5', cell: (r) => few(r.handler.from.map((input) => input.service)) },
   { head: 'Subscriber', class: 'c4', cell: subscription },
