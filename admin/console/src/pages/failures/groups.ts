@@ -114,13 +114,13 @@ export function narrowing(query: URLSearchParams): string {
   return [...query].filter(([name]) => ['handler', 'consumer', 'eventType', 'errorText'].includes(name)).join('&');
 }
 
-/** The server's order is that of what waits for a person. */
+/** The server puts exhausted events first, and then goes by size. Skipped events need nobody, however many they are. */
 export function sorted(groups: readonly Group[], by: string | null): readonly Group[] {
   const time = (iso: string) => Date.parse(iso);
   if (by === 'latest') return [...groups].sort((a, b) => time(b.lastSeenAt) - time(a.lastSeenAt));
   if (by === 'most') return [...groups].sort((a, b) => b.total - a.total);
   if (by === 'newest') return [...groups].sort((a, b) => time(b.firstSeenAt) - time(a.firstSeenAt));
-  return groups;
+  return [...groups].sort((a, b) => Number(a.status === 'skipped') - Number(b.status === 'skipped'));
 }
 
 /** The one that opens by itself: the largest failing one of what a link asked for, else the worst. */
