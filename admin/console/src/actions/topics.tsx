@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
 import { api, ask, Problem } from '../api/client';
+import { Bar } from '../parts/states';
 import { go, link } from '../router';
 import { clock, zone } from '../time';
 import { capital } from '../words';
@@ -77,6 +78,10 @@ export function rebuild(name: string, after: () => void): void {
     text: `Every type that ${name} subscribes to is delivered again. Its taps and webhook endpoints get these events too.`,
     fields: (
       <>
+        <Bar shape="failed">
+          A rebuild also runs the events that were skipped, such as those of a bad import.
+          If there are any, first publish a correcting event, or run <code>jetmesh erase</code> on each aggregate that has only wrong events.
+        </Bar>
         <Start change={(value) => (from = value)} />
         <label class="opt"><input class="check" type="checkbox" onChange={(e) => (reset = e.currentTarget.checked)} />
           <span>Let its code empty the read model<small>This needs OnReset. Otherwise it stays paused until you have emptied the read model and resumed it.</small></span>

@@ -19,6 +19,9 @@ import (
 	"jetmesh/outbox/topics"
 )
 
+const skippedRunAgain = "A rebuild also runs the events that were skipped, such as those of a bad import. " +
+	"If there are any, first publish a correcting event, or run `jetmesh erase` on each aggregate that has only wrong events."
+
 func newTopicsRebuild(s *settings.Settings) *cobra.Command {
 	var c topicChange
 	var opts topics.RebuildOptions
@@ -51,7 +54,11 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 					first = "Empty the read model of"
 					flag = " --reset"
 				}
-				if err := c.confirmOnTerminal(cmd, fmt.Sprintf("%s %s, and deliver its published events again?", first, args[0])); err != nil {
+				question := fmt.Sprintf("%s %s, and deliver its published events again?", first, args[0])
+				if from != mesh.FromNow {
+					question = operate.Wrap(skippedRunAgain, 0, operate.Width(cmd.ErrOrStderr())) + "\n" + question
+				}
+				if err := c.confirmOnTerminal(cmd, question); err != nil {
 					return err
 				}
 				var done topics.Rebuilt
