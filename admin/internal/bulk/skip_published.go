@@ -1,0 +1,37 @@
+package bulk
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const notWithdrawn = "A skip does not withdraw published events. A rebuild still runs them, and so does a new subscriber that starts in the past. " +
+	"If they are wrong, publish a correcting event, or run `jetmesh erase` on each aggregate that has only wrong events."
+
+// maxSkipSample bounds the events that a skipSample reads.
+const maxSkipSample = 10_000
+
+// A skipSample holds the seqs of the first events that a skip has selected.
+type skipSample []int64
+
+func (s *skipSample) add(c outbox.Selected) {
+	if len(*s) < maxSkipSample {
+		*s = append(*s, c.Seq)
+	}
+}
+
+const selectAnyCopy = `select exists (select from {{schema}}.outbox where seq = any($1) and headers ? '` + mesh.PublishedIDHeader + `')`
+
+// notes warns if the skip takes published events, which stay in the topic log. It also warns if it cannot tell, since the
+// job may have begun, and the request must not fail then.
+func (s skipSample) notes(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema) []string {
+	var published bool
+	if err := db.QueryRow(ctx, schema.SQL(selectAnyCopy), []int64(s)).Scan(&published); err == nil && !published {
+		return nil
+	}
+	return []string{notWithdrawn}
+}
