@@ -114,6 +114,12 @@ func (private) MaySend(ctx context.Context, d *Delivery[[]byte]) bool {
 	return d.state.held == nil || d.state.held.MaySend(ctx)
 }
 
+func (private) SetWaiting(d *Delivery[[]byte], waiting bool) {
+	if d.state.held != nil {
+		d.state.held.SetWaiting(waiting)
+	}
+}
+
 func (private) BuiltIn(s Subscription) Subscription {
 	s.builtIn = true
 	return s

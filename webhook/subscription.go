@@ -245,7 +245,11 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		d.Payload = body
 		d.ContentType = mesh.DefaultContentType
 	}
-	maySend := func() bool { return meshaccess.Private.MaySend(ctx, &d) }
+	meshaccess.Private.SetWaiting(&d, true)
+	maySend := func() bool { // called after all waits, also for each event of a batch
+		meshaccess.Private.SetWaiting(&d, false)
+		return meshaccess.Private.MaySend(ctx, &d)
+	}
 	send := func(e *mesh.Event, maySend func() bool) (*Attempt, error) {
 		return l.try(ctx, d.Stopping(), maySend, func() *Attempt { return to.send(ctx, e, d.Attempt) })
 	}

@@ -70,6 +70,9 @@ func (c *heldCopy) MaySend(ctx context.Context) bool {
 	return c.r.handler(c.queue) == c.handler && c.mayStart()
 }
 
+// SetWaiting implements [sibling.HeldEvent]. The runs of queues are not reported.
+func (*heldCopy) SetWaiting(bool) {}
+
 // persist retries step until it succeeds, ctx ends or the connection closes, and reports success. It is for the steps
 // after a webhook request, where giving up would repeat the request.
 func (r *Runner) persist(ctx context.Context, step func() error) bool {

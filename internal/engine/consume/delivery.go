@@ -54,6 +54,7 @@ type delivery struct {
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
 	reportedWorking bool // the outbox was told that this process is working on the event
+	turn            turn
 }
 
 // run handles the message, settles it, and returns the worker's next task. handlers is the context that the runner

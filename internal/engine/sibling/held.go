@@ -9,4 +9,7 @@ type HeldEvent interface {
 	// and the event was not erased. It may make requests to NATS, and returns false if they fail. The handler must then
 	// postpone the event.
 	MaySend(context.Context) bool
+	// SetWaiting says that the handler waits for its turn at the endpoint, or that this wait is over. Views do not show
+	// the wait as a run.
+	SetWaiting(bool)
 }

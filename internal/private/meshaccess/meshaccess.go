@@ -57,6 +57,8 @@ var Private = sibling.Mesh.(interface {
 	Around(s mesh.Subscription, wrap func(mesh.Handler) mesh.Handler) mesh.Subscription
 	// MaySend asks the [sibling.HeldEvent] of d.
 	MaySend(ctx context.Context, d *mesh.Delivery[[]byte]) bool
+	// SetWaiting tells the [sibling.HeldEvent] of d.
+	SetWaiting(d *mesh.Delivery[[]byte], waiting bool)
 	// BuiltIn keeps the application's middleware away from the handlers of s.
 	BuiltIn(s mesh.Subscription) mesh.Subscription
 	// WithShapes sets a function that gets the handlers' readers, and returns the result of Shapes.
