@@ -23,12 +23,12 @@ const (
 	answerFor           = time.Minute // nobody waits longer for the result of a cancellation
 )
 
-// canCancel is false for batches, whose events share a context, and for webhooks, whose requests time out soon.
+// canCancel is false for batches, whose events share a context, and for managed webhook endpoints, whose requests time out soon.
 func (s *Subscription) canCancel() bool { return s.Batches == nil && s.Budget == nil }
 
 // cancelRun ends the handler's context, if the delivery has the run that c means.
 func (d *delivery) cancelRun(c *roster.Cancellation) bool {
-	run, found := d.currentRun()
+	run, found := d.shownRun()
 	if !found || !run.CanCancel || !c.IsOf(run) {
 		return false
 	}

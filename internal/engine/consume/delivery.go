@@ -55,6 +55,7 @@ type delivery struct {
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
 	reportedWorking bool // the outbox was told that this process is working on the event
+	turn            turn
 
 	cancel    context.CancelCauseFunc // ends the handler's context; set before deadline
 	cancelled roster.CancelResult     // "" unless an operator has cancelled the run; mu guards it
