@@ -101,6 +101,9 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, missed.note)
 	})
 	if err == nil && missed != nil {
+		if kind == client.SkipEvents {
+			missed.notes = append(missed.notes, missed.sample.notes(ctx, s.DB, s.Schema)...)
+		}
 		out.Body = missed.addTo(ctx, out.Body)
 	}
 	return out, err

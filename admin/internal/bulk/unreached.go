@@ -29,6 +29,7 @@ type unreached struct {
 	registered []published.Subscriber
 	uncopied   published.Uncopied
 	notes      []string
+	sample     skipSample
 
 	consumers map[string]bool // of the events that the request means
 	running   map[string]bool // by event id: whether the request has selected that running event
@@ -80,6 +81,7 @@ func (s *Handlers) findUnreached(ctx context.Context, kind client.JobKind, f *cl
 // note takes a selected event.
 func (u *unreached) note(c outbox.Selected) {
 	u.consumers[c.Consumer] = true
+	u.sample.add(c)
 	if _, runs := u.running[c.ID]; runs {
 		u.running[c.ID] = true
 	}

@@ -19,7 +19,7 @@ func (pool *Pool) sampleRuns() (runs []roster.Run) {
 	for _, r := range pool.listRunners() {
 		runs = append(runs, r.hung.runs()...)
 		for _, d := range r.heartbeats.list() {
-			if run, found := d.currentRun(); found && time.Since(run.Since) >= roster.RunningAfter {
+			if run, found := d.shownRun(); found && time.Since(run.Since) >= roster.RunningAfter {
 				runs = append(runs, run)
 			}
 		}

@@ -36,6 +36,7 @@ func TestSkipAllDropsAnImportBehindABacklog(t *testing.T) {
 	b.sees("7 more are waiting, but not listed.")
 	b.press("Skip all…")
 	b.sees("may still reach the tap stats")
+	b.sees("A skip does not withdraw published events.")
 	b.giveReason("a bad import" + kb.Tab + "skip 7")
 	b.confirm("Skip 7")
 	env.AwaitCount(outbox.StatusSkipped, 7)

@@ -116,7 +116,7 @@ func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 	}, func(t *operate.Table, a operate.Answer[client.FailureGroupList]) {
 		list = a.Value
 		if operate.Width(c.out) > 0 {
-			showVariants(t, list.Groups)
+			showVariants(t, skippedLast(list.Groups))
 			return
 		}
 		t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "ERROR", "RETRYABLE", "EXHAUSTED", "POSTPONED", "SINCE", "LAST", "NEXT RETRY", "GROUP", "SUBSCRIPTION", "VARIANTS", "SAMPLE ERROR")
@@ -133,4 +133,17 @@ func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 		c.printHint("There are more groups: filter by --subscriber or --type.")
 	}
 	return err
+}
+
+// skippedLast moves skipped events to the end: they need nobody, however many they are.
+func skippedLast(groups []client.FailureGroup) []client.FailureGroup {
+	var open, skipped []client.FailureGroup
+	for _, g := range groups {
+		if g.Status == "skipped" {
+			skipped = append(skipped, g)
+		} else {
+			open = append(open, g)
+		}
+	}
+	return append(open, skipped...)
 }

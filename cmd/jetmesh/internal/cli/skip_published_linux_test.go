@@ -1,0 +1,38 @@
+//go:build full
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestSkipOfPublishedEventsWarnsAndIsListedLast(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	failure := mesh.RetryAfter(time.Hour, errors.New("no answer"))
+	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
+	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return failure }),
+		mesh.Handle(mesh.RawRoute("stock", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return failure }))
+	o.publishOrder(topic.Type)
+	o.publishOrder(topic.Type)
+	o.Write(meshtest.Event("stock"))
+	o.AwaitCount(outbox.StatusFailed, 3)
+	for line, warns := range map[string]bool{"skip --subscriber mail": true, "skip --subscriber stock": false, "replay --subscriber mail": false} {
+		if shown := onScreen(t, "events "+line+" --dry-run"); strings.Contains(shown, "A skip does not withdraw published events") != warns {
+			t.Errorf("events %s: want a warning: %t", line, warns)
+		}
+	}
+	o.expect(exitOK, "2 skipped", "A skip does not withdraw", "events skip --subscriber mail --yes")
+	if shown := awaitScreen(t, "events summary --errors", "mail", "stock"); strings.Index(shown, "mail") < strings.Index(shown, "stock") {
+		t.Error("skipped events come before one that is retrying")
+	}
+}
