@@ -136,6 +136,7 @@ func (a *Admin) newHandlers() server.Handlers {
 	}
 	h.Types = &typedocs.Handlers{Deps: a.deps, Map: h.Map}
 	snapshots.OnRefresh(h.Flows.Observe)
+	notifyaccess.Private.AlertOn(a.Service.Notifier, h.Overview.Verdict)
 	a.loops = append(h.Overview.Loops(), snapshots.Run)
 	return h
 }

@@ -94,7 +94,7 @@ func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 		warn(r.Consumer != "" && n.unknownConsumer(ctx, r.Consumer), fmt.Sprintf("No subscription or command has the consumer %q. Check the spelling.", r.Consumer))
 	}
 	warn(r.Type != "" && (alertsOnly || r.Source == SourceEndpointDisabled), r.Source+" has no type, so the rule matches nothing. Remove the type.")
-	warn(alertsOnly && has(func(to Receiver) bool { return !to.forPeople() }),
+	warn((alertsOnly || r.Source == SourceOutboxUnhealthy) && has(func(to Receiver) bool { return !to.forPeople() }),
 		"Subjects and JSON webhooks get nothing from this source. Use the format alert.")
 	warn(n.missingSetting(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
 		"This admin server has no "+setting.Name("SMTP.Address", "--smtp-address")+". Mail waits for one that has.")

@@ -125,6 +125,7 @@ func (s *survey) shareFindings(ctx context.Context) error {
 	if sources.Source != "" {
 		f.Sources = append([]string{sources.Source}, sources.Former...)
 	}
+	s.ownKey = f.Key
 	revision := s.view.document(findingsKey + f.Key).revision // read first, so that our findings cannot overwrite newer ones
 	for _, find := range []func(context.Context, *findings) error{s.findEvents, s.findSagas, s.findRetryingSagas, s.findFlows, s.findWaiting, s.findRelay} {
 		if err := find(ctx, f); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"jetmesh/admin/internal/verdict"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -66,11 +67,13 @@ type Notifier struct {
 	meter *meters
 
 	ownViews     []func(context.Context) error
-	outboxNames  func() map[string]string       // by source id; nil outside an admin server
-	hiddenFields func(context.Context) hideFunc // nil outside an admin server
+	outboxNames  func() map[string]string              // by source id; nil outside an admin server
+	hiddenFields func(context.Context) hideFunc        // nil outside an admin server
+	verdict      func(context.Context) verdict.Verdict // nil outside an admin server
 
 	surveying      slowlock.Mutex
 	conditions     conditionTracker
+	ownKey         string // of the findings of DB, when it was last read
 	surveyInterval time.Duration
 	surveyClock    func() time.Time
 

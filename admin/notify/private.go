@@ -3,6 +3,7 @@ package notify
 import (
 	"context"
 
+	"jetmesh/admin/internal/verdict"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
@@ -17,6 +18,10 @@ func (private) HideFields(n *Notifier, current func(context.Context) hideFunc) {
 }
 
 func (private) NameOutboxes(n *Notifier, bySource func() map[string]string) { n.outboxNames = bySource }
+
+func (private) AlertOn(n *Notifier, current func(context.Context) verdict.Verdict) {
+	n.verdict = current
+}
 
 func (private) ForgetOutbox(ctx context.Context, n *Notifier, source string) error {
 	return n.forgetOutbox(ctx, source)

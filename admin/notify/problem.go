@@ -48,6 +48,7 @@ var alertWordings = map[string]alertWording{
 	SourceSubscriptionUnserved:  {"event", "No process is running %[1]s: %[2]s waiting", "events of %s no longer wait for a process", "other subscriptions"},
 	SourceSubscriptionUnhealthy: {"event", "%[1]s needs attention", "%s no longer needs attention", "other subscriptions"},
 	SourceRelayStalled:          {"", "Events in %[1]s are not being sent", "events in %s no longer wait for a relay", "other outboxes"},
+	SourceOutboxUnhealthy:       {"", "%[1]s needs attention", "%s no longer needs attention", "the rest of the mesh"},
 }
 
 // flowPrefix begins the name of an incident about flows, which share their source with sagas.

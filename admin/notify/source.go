@@ -18,6 +18,7 @@ const (
 	SourceSubscriptionUnserved  = "subscription.unserved"     // alerts only: events wait, and no process consumes them
 	SourceSubscriptionUnhealthy = "subscription.unhealthy"    // alerts only: a subscription is far behind, hung or stuck in another way
 	SourceRelayStalled          = "relay.stalled"             // alerts only: events wait and are not sent
+	SourceOutboxUnhealthy       = "outbox.unhealthy"          // alerts only: any other problem of the overview that needs a person
 	SourceAll                   = "all"                       // in a rule: every source
 	sourceTest                  = "test"
 )
@@ -25,7 +26,7 @@ const (
 var sources = struct {
 	sync.Mutex
 	names []string
-}{names: []string{SourceDispatchFailed, SourceCommandFailed, SourceSagaDead, SourceEndpointDisabled, SourceSubscriptionUnserved, SourceSubscriptionUnhealthy, SourceRelayStalled, SourceAll}}
+}{names: []string{SourceDispatchFailed, SourceCommandFailed, SourceSagaDead, SourceEndpointDisabled, SourceSubscriptionUnserved, SourceSubscriptionUnhealthy, SourceRelayStalled, SourceOutboxUnhealthy, SourceAll}}
 
 var sourceName = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
 

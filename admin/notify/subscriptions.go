@@ -12,8 +12,11 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// unhealthyAfter is how long a subscription may need attention before an alert.
+// unhealthyAfter is how long a subscription or a cause of the overview may need attention before an alert.
 const unhealthyAfter = 5 * time.Minute
+
+// webhooksKey is the key of the one incident about all endpoints that have no process.
+const webhooksKey = "webhook endpoints"
 
 // meshHealth has the verdict on each subscription and webhook queue.
 type meshHealth struct {
@@ -68,7 +71,7 @@ func (s *survey) subscriptionProblems(context.Context) (found surveyResult, err 
 			if !c.Outage {
 				continue // only retries are left, which may be hours away
 			}
-			p.Key = "webhook endpoints"
+			p.Key = webhooksKey
 			p.Name = "the webhook endpoints"
 			p.Link = s.link(nil, "webhooks")
 		}

@@ -64,7 +64,7 @@ func (n *Notifier) runSurveys(ctx context.Context) {
 	}
 }
 
-// survey checks the mesh once, and updates the incidents. It reads only sources that some rule reports to people. If a
+// survey checks the mesh once, and updates the incidents. It reads only the sources that the rules for people need. If a
 // source cannot be read, its incidents stay as they are.
 func (n *Notifier) survey(ctx context.Context) error {
 	n.surveying.Lock()
@@ -94,23 +94,35 @@ func (n *Notifier) survey(ctx context.Context) error {
 	if err := s.readFindings(ctx); err != nil {
 		return err
 	}
+	isWanted := func(source string) bool {
+		return slices.ContainsFunc(rules, func(r Rule) bool { return r.covers(source) })
+	}
+	results := map[string]surveyResult{}
+	conclude := func(source string, found surveyResult, err error) {
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", source, err))
+			return
+		}
+		results[source] = found
+		for i := range rules {
+			if rules[i].covers(source) {
+				errs = append(errs, n.report(ctx, &rules[i], source, found, s.now))
+			}
+		}
+	}
 	for source, find := range map[string]func(context.Context) (surveyResult, error){
 		SourceDispatchFailed: s.eventProblems, SourceCommandFailed: s.commandProblems, SourceSagaDead: s.sagaProblems,
 		SourceEndpointDisabled: s.webhookProblems, SourceSubscriptionUnserved: s.subscriptionProblems, SourceRelayStalled: s.relayProblems,
 		SourceSubscriptionUnhealthy: s.healthProblems,
 	} {
-		wanted := slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool { return !r.covers(source) })
-		if len(wanted) == 0 {
-			continue
+		if isWanted(source) || isWanted(SourceOutboxUnhealthy) { // that one takes what the others leave
+			found, err := find(ctx)
+			conclude(source, found, err)
 		}
-		found, err := find(ctx)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", source, err))
-			continue
-		}
-		for i := range wanted {
-			errs = append(errs, n.report(ctx, &wanted[i], source, found, s.now))
-		}
+	}
+	if isWanted(SourceOutboxUnhealthy) {
+		found, err := s.overviewProblems(ctx, results)
+		conclude(SourceOutboxUnhealthy, found, err)
 	}
 	return errors.Join(errs...)
 }

@@ -37,7 +37,7 @@ type bucketContents struct {
 	rules     map[string]Rule
 	waiting   map[string]map[string]*notice // unsent messages, by receiver id and key
 	notices   map[string]noticeSummary      // all stored messages, sent or not, by key
-	documents map[string]document           // incidents and findings by key
+	documents map[string]document           // incidents, findings and verdicts by key
 }
 
 type noticeSummary struct {
@@ -106,7 +106,7 @@ func (v *view) apply(key string, msg *streamread.Message) {
 		} else {
 			delete(c.rules, strings.TrimPrefix(key, ruleKey))
 		}
-	case strings.HasPrefix(key, incidentsKey), strings.HasPrefix(key, findingsKey):
+	case strings.HasPrefix(key, incidentsKey), strings.HasPrefix(key, findingsKey), strings.HasPrefix(key, verdictsKey):
 		d := document{revision: revision, seenAt: time.Now()}
 		if !msg.Deleted() {
 			d.data = slices.Clone(msg.Data)

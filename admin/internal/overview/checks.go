@@ -22,15 +22,22 @@ const (
 
 	calmReportAge = 30 * time.Second // how long a report without findings is reused
 	outageWait    = 1500 * time.Millisecond
+
+	// Alerts and metrics need reports all the time, so they accept older ones.
+	calmBackgroundAge     = 5 * time.Minute
+	troubledBackgroundAge = time.Minute // a finding must be confirmed before it alerts
 )
+
+// A reportFunc returns doctor's report of outages, and the age from which it tells nothing.
+type reportFunc func(ctx context.Context, answering, relayInTrouble bool) (report client.DoctorReport, tooOld time.Duration)
 
 // checkCauses adds what doctor finds wrong with the servers. An unreachable server has a cause already, which gets
 // doctor's error and remedy.
-func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, latestReport reportFunc) {
 	o.Checked = true
 	answering := snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer)
-	report := s.outageReport(ctx, answering, slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.Kind == "relay" }))
-	unknown := time.Since(report.AsOf) > 2*calmReportAge
+	report, tooOld := latestReport(ctx, answering, slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.Kind == "relay" }))
+	unknown := time.Since(report.AsOf) > tooOld
 	if unknown {
 		report.Findings = nil
 	}
@@ -58,7 +65,7 @@ func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *sn
 }
 
 // outageReport waits for a new report only if the last one is old. Whoever polls gets the new one next time.
-func (s *Handlers) outageReport(ctx context.Context, answering, relayInTrouble bool) client.DoctorReport {
+func (s *Handlers) outageReport(ctx context.Context, answering, relayInTrouble bool) (client.DoctorReport, time.Duration) {
 	previous, maxAge := s.outages.previous(), calmReportAge
 	if len(previous.Findings) > 0 || !answering || relayInTrouble {
 		maxAge = maxReportAge
@@ -71,7 +78,18 @@ func (s *Handlers) outageReport(ctx context.Context, answering, relayInTrouble b
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return s.outages.latest(ctx, maxAge)
+	return s.outages.latest(ctx, maxAge), 2 * calmReportAge
+}
+
+// backgroundReport never waits. If the last report is old, a later call gets a new one.
+func (s *Handlers) backgroundReport(ctx context.Context, _, _ bool) (client.DoctorReport, time.Duration) {
+	maxAge := calmBackgroundAge
+	if len(s.outages.previous().Findings) > 0 {
+		maxAge = troubledBackgroundAge
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	return s.outages.latest(ctx, maxAge), 2 * calmBackgroundAge
 }
 
 func addFinding(o *client.Overview, snap *snapshot.Snapshot, f client.DoctorFinding) {

@@ -31,45 +31,9 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		o.Outboxes[i].Own = registered.Source == snap.Relay.Source
 		o.Outboxes[i].Name = cmp.Or(names[registered.Source], registered.Name)
 	}
-	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
-		since, away := snap.Unreachable[name]
-		o.Servers = append(o.Servers, snap.ServerState(name))
-		c := client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"}
-		if name == snapshot.PostgresServer && snap.Denial != "" {
-			c.Text = refused
-			c.Error = snap.Denial
-			c.Remedy = sentence(snap.Denial)
-		}
-		if away {
-			o.Causes = append(o.Causes, c)
-		}
-	}
 	t := snap.Tally(s.Failures)
 	facts := snap.HealthFacts(ctx, t)
-	for _, part := range []struct {
-		permission string
-		add        func()
-	}{
-		{"outbox:relay:view", func() { relayCauses(&o, &snap, facts) }},
-		{"outbox:event:view", func() { s.eventCauses(ctx, &o, &snap, t) }},
-		{"outbox:compensation-command:view", func() { s.commandCauses(ctx, &o) }},
-		{"outbox:saga:view", func() { sagaCauses(&o, &snap) }},
-		{"outbox:subscription:view", func() { subscriptionCauses(&o, &snap, facts) }},
-		{"outbox:webhook-endpoint:view", func() { s.webhookCauses(&o, &snap, facts) }},
-	} {
-		if access.ActorOf(ctx).May(part.permission) {
-			part.add()
-		} else {
-			o.Withheld = append(o.Withheld, part.permission)
-		}
-	}
-	if a := access.ActorOf(ctx); a.May("outbox:relay:view") || a.May(access.ViewDoctor) {
-		s.checkCauses(ctx, &o, &snap)
-	}
-	s.referToCause(o.Causes, facts)
-	if access.ActorOf(ctx).May(access.ViewEndpoints) {
-		nameEndpoints(o.Causes, snap.Endpoints)
-	}
+	s.addCauses(ctx, &o, &snap, t, facts, s.outageReport)
 	if access.ActorOf(ctx).May(access.ViewSubscriptions) {
 		s.addProblems(&o, &snap, t, facts)
 	} else {
@@ -91,6 +55,47 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		o.Outboxes = []client.Outbox{}
 	}
 	return handler.Out{Body: o}, nil
+}
+
+// addCauses adds the causes that the caller may view. Alerts and the metric of conditions follow from them.
+func (s *Handlers) addCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts, report reportFunc) {
+	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
+		since, away := snap.Unreachable[name]
+		o.Servers = append(o.Servers, snap.ServerState(name))
+		c := client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"}
+		if name == snapshot.PostgresServer && snap.Denial != "" {
+			c.Text = refused
+			c.Error = snap.Denial
+			c.Remedy = sentence(snap.Denial)
+		}
+		if away {
+			o.Causes = append(o.Causes, c)
+		}
+	}
+	for _, part := range []struct {
+		permission string
+		add        func()
+	}{
+		{"outbox:relay:view", func() { relayCauses(o, snap, facts) }},
+		{"outbox:event:view", func() { s.eventCauses(ctx, o, snap, t) }},
+		{"outbox:compensation-command:view", func() { s.commandCauses(ctx, o) }},
+		{"outbox:saga:view", func() { sagaCauses(o, snap) }},
+		{"outbox:subscription:view", func() { subscriptionCauses(o, snap, facts) }},
+		{"outbox:webhook-endpoint:view", func() { s.webhookCauses(o, snap, facts) }},
+	} {
+		if access.ActorOf(ctx).May(part.permission) {
+			part.add()
+		} else {
+			o.Withheld = append(o.Withheld, part.permission)
+		}
+	}
+	if a := access.ActorOf(ctx); a.May("outbox:relay:view") || a.May(access.ViewDoctor) {
+		s.checkCauses(ctx, o, snap, report)
+	}
+	s.referToCause(o.Causes, facts)
+	if access.ActorOf(ctx).May(access.ViewEndpoints) {
+		nameEndpoints(o.Causes, snap.Endpoints)
+	}
 }
 
 // nameEndpoints replaces an endpoint's subscription name with the endpoint's name in each cause's text. Suggested

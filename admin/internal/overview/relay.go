@@ -109,6 +109,8 @@ func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
 	return causes
 }
 
+const consequenceRemedy = "Fix the problems above first: this may be their consequence."
+
 // referToCause replaces the remedies that a broken server or a failing relay makes wrong.
 func (s *Handlers) referToCause(causes []client.Cause, facts *subhealth.Facts) {
 	broken := slices.ContainsFunc(causes, func(c client.Cause) bool {
@@ -119,7 +121,7 @@ func (s *Handlers) referToCause(causes []client.Cause, facts *subhealth.Facts) {
 	for i, c := range causes {
 		ofRelay := c.Code == client.RelayMissing || slices.Contains([]string{topicwatch.NoRelay, topicwatch.OldRelay, topicwatch.RelayFailing}, c.ErrorCode)
 		if ofRelay && (broken || failing) || c.ErrorCode == processFailing && broken {
-			causes[i].Remedy = "Fix the problems above first: this may be their consequence."
+			causes[i].Remedy = consequenceRemedy
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,12 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
+)
+
+// The errorCodes of causes about events that an endpoint has not got.
+const (
+	endpointMissed       = "endpoint_missed"
+	endpointAwaitsResend = "endpoint_awaits_resend"
 )
 
 // webhookCauses adds a cause for each endpoint that is disabled, paused or failing, or whose queue is behind.
@@ -34,8 +41,9 @@ func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, fa
 			} else if from.Endpoint == "" {
 				c.ErrorCode = "queue_late"
 				c.Count = e.Waiting
-			} else if from.Replay != "" {
-				c.Command = strings.TrimPrefix(from.Replay, "jetmesh ")
+			} else if from.State == subhealth.Missed {
+				c.ErrorCode = endpointMissed
+				c.Command = cmp.Or(strings.TrimPrefix(from.Replay, "jetmesh "), c.Command)
 			}
 			o.Causes = append(o.Causes, c)
 		}
@@ -53,7 +61,7 @@ func (s *Handlers) addSharedGaps(o *client.Overview, snap *snapshot.Snapshot) {
 			seen[key] = true
 			served := slices.ContainsFunc(snap.Outboxes, func(r client.Outbox) bool { return r.Source == g.Gap.Source && snap.At.Sub(r.SeenAt) < 2*time.Minute })
 			o.Causes = append(o.Causes, client.Cause{
-				Kind: "webhook", Code: client.EndpointFailing, EndpointId: snap.Endpoints[i].Id, Subscription: g.Subscription, NeedsPerson: !served,
+				Kind: "webhook", Code: client.EndpointFailing, ErrorCode: endpointAwaitsResend, EndpointId: snap.Endpoints[i].Id, Subscription: g.Subscription, NeedsPerson: !served,
 				Text:  fmt.Sprintf("Endpoint %s has missed events, which an admin server of outbox %s must resend.", snap.Endpoints[i].Name, names[g.Gap.Source]),
 				Since: g.Gap.Since.UTC(), Command: "relays",
 			})

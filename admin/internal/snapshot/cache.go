@@ -183,6 +183,13 @@ func (c *Cache) Peek() Snapshot {
 	return c.latest
 }
 
+// Last is like [Cache.Peek], but triggers no refresh.
+func (c *Cache) Last() Snapshot {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.latest
+}
+
 // Recent returns a snapshot that is a few seconds old at most, if the servers answer at once. Unlike [Cache.Latest], it
 // waits only briefly, and does not speed up later refreshes. The cache may be nil.
 func (c *Cache) Recent(ctx context.Context) Snapshot {

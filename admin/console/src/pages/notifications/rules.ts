@@ -11,6 +11,7 @@ export const sources: Record<string, string> = {
   all: 'anything needs attention', 'outbox.dispatch-failed': 'an event fails', 'outbox.compensation-command.failed': 'a command fails', 'saga.dead': 'a saga could not be undone',
   'webhook.endpoint-disabled': 'a webhook endpoint is failing or disabled', 'subscription.unserved': 'a subscriber has no running process',
   'subscription.unhealthy': 'a subscriber is far behind or stuck', 'relay.stalled': 'events are not being sent',
+  'outbox.unhealthy': 'the overview shows any other problem',
 };
 
 /** "an event fails at mail", "a command of type refund fails". */

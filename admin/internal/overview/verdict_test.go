@@ -1,0 +1,173 @@
+package overview
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/diagnose/overdue"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/recurring"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+// causeLiterals counts the places that make a cause, by function. Whoever adds one adds its cause to everyCause.
+var causeLiterals = map[string]int{
+	"addCauses": 1, "checkCauses": 1, "addFinding": 1, "relayCauses": 1, "missingRelay": 1, "slowRelay": 1, "waitingConsumers": 1,
+	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "topicCauses": 1, "failureCause": 1,
+	"commandCauses": 2, "overdueCommandCauses": 1, "sagaCauses": 1, "flowCauses": 1,
+	"causesOf": 1, "conditionCause": 1, "blockedCauses": 1, "webhookCauses": 1, "addSharedGaps": 1,
+	"addProblems": 1, // it only sums up other causes
+}
+
+// everyCause returns a cause of each condition. Those whose functions need servers are copied here.
+func everyCause(t *testing.T, facts *subhealth.Facts) []client.Cause {
+	now := time.Now()
+	snap := &snapshot.Snapshot{
+		At: now, RelayMissedAt: now.Add(-time.Hour), WaitingConsumers: []outbox.WaitingConsumer{{Consumer: "mail"}},
+		Held: []outbox.HeldAggregate{{Head: "1"}}, Blocked: map[string][]mesh.BlockedKey{"mail": {{}}},
+	}
+	snap.DeadSagas.Items = slices.Grow(snap.DeadSagas.Items, 1)[:1]
+	for _, condition := range constantsBeside(t, "flows/flowstore", "Dead") {
+		snap.Flows.Groups = append(snap.Flows.Groups, flowstore.Group{Condition: condition})
+	}
+	var o client.Overview
+	add := func(causes ...client.Cause) { o.Causes = append(o.Causes, causes...) }
+	relayCauses(&o, snap, facts)
+	sagaCauses(&o, snap)
+	addFinding(&o, snap, client.DoctorFinding{Check: "streams.state"})
+	add(slices.Concat(heldCauses(snap), blockedCauses(snap), lostRowCauses([]mesh.DeadLetter{{}}), overdueCommandCauses([]command.OverdueGroup{{}}))...)
+	add(slowRelay(&snapshot.Snapshot{Relay: client.Relay{LeaseHolder: "a"}, OldestUnsent: time.Hour})...)
+	for _, g := range []client.FailureGroup{{Exhausted: 1, ErrorCode: "own"}, {ErrorCode: "own"}, {ErrorCode: mesh.CodeNoHandler, FirstSeenAt: now.Add(-time.Hour)}} {
+		add(failureCauses([]client.FailureGroup{g}, nil, &snapshot.Tally{})...)
+	}
+	for _, reason := range constantsBeside(t, "diagnose/overdue", "KeyTaken") {
+		add(overdueCauses([]overdue.Group{{Reason: reason}})...)
+	}
+	for _, trouble := range constantsBeside(t, "recurring", "Contested") {
+		add(recurringCauses([]recurring.Group{{Schedule: recurring.Schedule{Trouble: trouble}}})...)
+	}
+	for _, reason := range constantsBeside(t, "diagnose/topicwatch", "NoRelay") {
+		add(client.Cause{Code: client.EventsWaiting, ErrorCode: reason})
+	}
+	for _, state := range constantsBeside(t, "diagnose/subhealth", "Stalled") {
+		h := subhealth.Health{Conditions: []subhealth.Condition{{State: state, Level: subhealth.Attention, Overtime: true}}}
+		add(causesOf(&mesh.SubscriptionState{Durable: &mesh.Durable{Paused: true}}, &h)...)
+	}
+	add(
+		client.Cause{Code: client.ServerAway, Text: refused},
+		client.Cause{Code: client.ServerAway, Text: snapshot.NATSServer + " is unreachable."},
+		client.Cause{Code: client.EventsWaiting, ErrorCode: ChecksUnknown},
+		client.Cause{Code: client.EventsWaiting, ErrorCode: "commands_failing"},
+		client.Cause{Code: client.CommandsExhausted, ErrorCode: "own"},
+		client.Cause{Code: client.EndpointDisabled},
+		client.Cause{Code: client.EndpointFailing},
+		client.Cause{Code: client.EndpointFailing, ErrorCode: "queue_late"},
+		client.Cause{Code: client.EndpointFailing, ErrorCode: endpointMissed},
+		client.Cause{Code: client.EndpointFailing, ErrorCode: endpointAwaitsResend},
+	)
+	return o.Causes
+}
+
+func TestEveryCauseHasAConditionAndASourceOfAlerts(t *testing.T) {
+	if got := countCauseLiterals(t); !maps.Equal(got, causeLiterals) {
+		t.Errorf("causes are made in %v, but this test knows those of %v", got, causeLiterals)
+	}
+	// No other source sees these. All other conditions must be in one of the two tables.
+	own := []string{
+		"commands_overdue", "scheduled_key_taken", "scheduled_key_held", "rows_lost", "flow_stalled", "endpoint_awaits_resend",
+		"recurring_wrong", "recurring_ahead", "recurring_undeclared", "recurring_contested",
+		"topic_old_relay", "topic_no_grant", "topic_taps_only", "topic_unsubscribed", "topic_late_history",
+	}
+	needNobody := []string{"events_retrying", "aggregate_blocked", "checks_unknown", "topic_behind", "topic_not_subscribed", "topic_declares_less"}
+	manual, err := os.ReadFile("../../../docs/operating/observability.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	facts := &subhealth.Facts{Errors: []lasterror.Report{{Role: lasterror.Relay}, {Role: lasterror.Handlers}}}
+	found := map[string]bool{}
+	for _, c := range everyCause(t, facts) {
+		condition := conditionOf(&c, facts)
+		found[condition] = true
+		listed := slices.Contains(own, condition) || slices.Contains(needNobody, condition)
+		if inTable := AlertedBy[condition] != "" || otherSources(condition) != nil; inTable == listed {
+			t.Errorf("%s must be either in a table of other sources, or in a list of this test", condition)
+		}
+		family, _, _ := strings.Cut(condition, "_")
+		if !strings.Contains(string(manual), "`"+condition+"`") && !strings.Contains(string(manual), "`"+family+"_…`") {
+			t.Errorf("the manual lacks the condition %s", condition)
+		}
+	}
+	for _, condition := range slices.Concat(own, needNobody, slices.Collect(maps.Keys(AlertedBy)), slices.Collect(maps.Keys(oftenAlertedBy))) {
+		if !found[condition] && !strings.HasSuffix(condition, "_") && !strings.HasPrefix(condition, checkFailed) {
+			t.Errorf("no cause has the condition %s", condition)
+		}
+	}
+}
+
+func inspect(t *testing.T, folder string, visit func(ast.Decl)) {
+	paths, _ := filepath.Glob(folder + "/*.go")
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, declaration := range file.Decls {
+			visit(declaration)
+		}
+	}
+}
+
+func countCauseLiterals(t *testing.T) map[string]int {
+	counts := map[string]int{}
+	inspect(t, ".", func(d ast.Decl) {
+		function, ok := d.(*ast.FuncDecl)
+		if !ok {
+			return
+		}
+		ast.Inspect(function, func(n ast.Node) bool {
+			if literal, ok := n.(*ast.CompositeLit); ok && len(literal.Elts) > 0 && strings.TrimPrefix(types.ExprString(literal.Type), "[]") == "client.Cause" {
+				counts[function.Name.Name]++
+			}
+			return true
+		})
+	})
+	return counts
+}
+
+// constantsBeside returns the strings in the block of constants that declares a name, in a package below internal.
+func constantsBeside(t *testing.T, folder, name string) (values []string) {
+	inspect(t, "../../../internal/"+folder, func(d ast.Decl) {
+		block, ok := d.(*ast.GenDecl)
+		if !ok || block.Tok != token.CONST || !slices.ContainsFunc(block.Specs, func(s ast.Spec) bool { return s.(*ast.ValueSpec).Names[0].Name == name }) {
+			return
+		}
+		for _, spec := range block.Specs {
+			if value, err := strconv.Unquote(types.ExprString(spec.(*ast.ValueSpec).Values[0])); err == nil {
+				values = append(values, value)
+			}
+		}
+	})
+	if len(values) == 0 {
+		t.Fatalf("%s has no constant %s", folder, name)
+	}
+	return values
+}
