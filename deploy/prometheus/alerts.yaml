@@ -239,6 +239,47 @@ groups:
           summary: 'An event has waited {{ $value | humanizeDuration }} in the webhook queue {{ $labels.subscription }}. Run `jetmesh doctor`, which names the endpoint.'
           runbook_url: docs/operating/runbook.md#failing-webhooks
 
+      # Any other state of a subscription that needs a person. It is silent while another alert has the likely reason.
+      - alert: JetmeshSubscriptionNeedsAttention
+        expr: |
+          max by (cluster, namespace, subscription) (jetmesh_subscription_condition{level="attention", state!="failing"})
+          unless on (cluster, namespace, subscription) (
+            jetmesh_subscription_condition{level="attention", state=~"no-process|process-failing|disabled|stopped|rebuilding"}
+            or increase(jetmesh_overtime_failures_total[12m]) > 0
+            or jetmesh_durable_pending_messages + jetmesh_durable_ack_pending_messages > 10000
+            or jetmesh_webhook_queue_oldest_age_seconds > 1800
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Subscription {{ $labels.subscription }} needs attention. `jetmesh subs show {{ $labels.subscription }}` says why, and what to do.'
+          runbook_url: docs/operating/runbook.md#other-problems
+
+      # Any other problem of the overview, so also those of later releases. The first list has the conditions of other alerts;
+      # the others have those that another alert often explains. Without the label job, a problem that the admin servers of
+      # all outboxes report is one alert.
+      - alert: JetmeshNeedsAttention
+        expr: |
+          max by (cluster, namespace, condition) (
+            jetmesh_outbox_condition{level="attention",
+              condition!~"(events|subscription|flow)_.+|aggregate_held|consumer_waiting|commands_(exhausted|failing)|sagas_dead|queue_late",
+              condition!~"endpoint_(disabled|failing|missed)|relay_(missing|behind)|topic_(no_relay|old_relay|no_grant|relay_failing|exhausted|copy_failing)"}
+            unless (
+              jetmesh_outbox_condition{condition=~"postgres_away|relay_failing|scheduled_not_moved|recurring_late"} and on (cluster, namespace) (
+                jetmesh_outbox_condition{condition="relay_missing"} or max by (cluster, namespace, job, schema) (jetmesh_outbox_lease_held) == 0
+              )
+              or jetmesh_outbox_condition{condition="check_sagas"} and on (cluster, namespace) (jetmesh_saga_failing > 0 or jetmesh_saga_overdue_seconds > 300)
+              or jetmesh_outbox_condition{condition="check_streams_state"} and on (cluster, namespace) jetmesh_stream_fill_ratio{discard="new"} > 0.9
+            )
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The mesh needs attention: {{ $labels.condition }}. `jetmesh overview` says where, and what to do.'
+          runbook_url: docs/operating/runbook.md#other-problems
+
       - alert: JetmeshOldTransaction
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_transaction_age_seconds) > 3600
         for: 5m

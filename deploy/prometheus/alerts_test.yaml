@@ -128,6 +128,60 @@ tests:
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSubscriberLags", job="orders", schema="mesh", consumer="gone"}'}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3h30m, exp_samples: []}
 
+  # Conditions last for half an hour. Two outboxes report the commands, and a subscription has two states.
+  - interval: 1m
+    input_series:
+      - {series: 'jetmesh_outbox_lease_held{job="orders", schema="mesh"}', values: '1x60'}
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="commands_overdue", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_outbox_condition{job="mails", condition="commands_overdue", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="scheduled_not_moved", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="check_sagas", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="of_a_later_release", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="subscription_hung", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_subscription_condition{job="orders", subscription="mail", state="hung", level="attention"}', values: '1x30 stale'}
+      - {series: 'jetmesh_subscription_condition{job="mails", subscription="mail", state="behind", level="attention"}', values: '1x30 stale'}
+      # These need nobody, or end soon.
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="topic_behind", level="notice"}', values: '1x60'}
+      - {series: 'jetmesh_outbox_condition{job="orders", condition="scheduled_key_held", level="attention"}', values: '_x17 1x3 stale'}
+      - {series: 'jetmesh_subscription_condition{job="orders", subscription="search", state="behind", level="notice"}', values: '1x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshNeedsAttention", condition="commands_overdue"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshNeedsAttention", condition="scheduled_not_moved"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshNeedsAttention", condition="check_sagas"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshNeedsAttention", condition="of_a_later_release"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSubscriptionNeedsAttention", subscription="mail"}'}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 40m, exp_samples: []}
+
+  # A problem that has an alert of its own gets no second one from its conditions.
+  - interval: 1m
+    input_series:
+      - {series: 'jetmesh_outbox_lease_held{job="orders", schema="mesh"}', values: '0x30'}
+      - {series: 'jetmesh_outbox_condition{job="admin", condition="relay_missing", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_outbox_condition{job="admin", condition="scheduled_not_moved", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_outbox_exhausted_events{job="orders", schema="mesh"}', values: '1x30'}
+      - {series: 'jetmesh_outbox_condition{job="admin", condition="events_exhausted", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_subscription_condition{job="admin", subscription="mail", state="failing", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_overtime_failures_total{job="orders", subscription="slow"}', values: '0+1x30'}
+      - {series: 'jetmesh_subscription_condition{job="admin", subscription="slow", state="retrying", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_saga_failing{job="checkout"}', values: '1x30'}
+      - {series: 'jetmesh_outbox_condition{job="admin", condition="check_sagas", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_outbox_condition{job="admin", condition="process_failing", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_subscription_condition{job="admin", subscription="ledger", state="process-failing", level="attention"}', values: '1x30'}
+      - {series: 'jetmesh_subscription_condition{job="admin", subscription="ledger", state="stalled", level="attention"}', values: '1x30'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="critical", alertname="JetmeshRelayNotWorking", job="orders", schema="mesh"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshEventsExhausted", job="orders", schema="mesh"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshEventsKeepFailing", subscription="slow"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasKeepFailing", job="checkout"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshNeedsAttention", condition="process_failing"}'}
+
   # No relay was ever scraped.
   - interval: 1m
     promql_expr_test:
