@@ -94,7 +94,7 @@ func (s *survey) problemOf(c *verdict.Cause, o *findings) problem {
 	scope, name := o.Key, o.Name
 	if c.MeshWide {
 		scope = "mesh " + c.Subject
-		name = cmp.Or(c.Subject, "the mesh")
+		name = cmp.Or(c.Name, c.Subject, "the mesh")
 	}
 	topic := c.Condition
 	if slices.Contains(c.Unless, SourceRelayStalled) { // a relay that does not work has many consequences

@@ -186,6 +186,11 @@ func alertCause(c *client.Cause, condition string, process lasterror.Report, own
 
 // addSubscriptions completes a cause with what its subscriptions tell.
 func addSubscriptions(c *alert.Cause, snap *snapshot.Snapshot, facts *subhealth.Facts) {
+	for i := range snap.Endpoints {
+		if e := &snap.Endpoints[i]; e.Subscription == c.Subject && !e.Configured {
+			c.Name = "endpoint " + e.Name
+		}
+	}
 	ofAllWebhooks := c.OfWebhooks
 	for _, sub := range facts.Queues.After(snap.Subscriptions) {
 		if sub.Name == c.Subject && c.Consumers == nil {

@@ -14,6 +14,7 @@ type Verdict struct {
 type Cause struct {
 	Condition string // its fixed name, such as commands_overdue
 	Subject   string // the subscriber, flow or role that it is about, if any
+	Name      string // shown in place of Subject, if that is an id
 	MeshWide  bool   // the admin servers of all outboxes find it
 	Doubtful  bool   // it rests on old facts, or may follow from another cause: it opens no incident, and resolves none
 
