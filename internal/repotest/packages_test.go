@@ -128,6 +128,7 @@ var packages = []string{
 	"internal/diagnose/health",
 	"outbox/service",
 	"internal/diagnose/doctor",
+	"admin/internal/verdict",
 	"admin/notify",
 	"admin/internal/notifyaccess",
 	"admin/backup",
