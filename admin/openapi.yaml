@@ -3057,6 +3057,8 @@ components:
         runSeconds: {type: number, format: double, description: 'mean of the runs that ended in the last minute; absent if none did'}
         earlierRunSeconds: {type: number, format: double, description: 'the same an hour ago, or before the backlog began, as far as it was recorded'}
         earlierAt: {type: string, format: date-time}
+        postponed: {type: integer, description: 'waiting events that an ordered subscription has postponed; they are no backlog'}
+        behindPostponed: {type: integer, description: 'later events of their aggregates; likewise'}
         trend: {type: string, description: 'of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new'}
         catchUpSeconds: {type: integer, description: 'until the backlog is gone; without a trend, if no more events arrive'}
     EventCounts:

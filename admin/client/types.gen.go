@@ -3256,6 +3256,9 @@ type OverviewState string
 
 // Pace How fast a subscription's processes work, by their own reports. These are up to 10 s old while half of the slots are busy, and otherwise up to a minute
 type Pace struct {
+	// BehindPostponed later events of their aggregates; likewise
+	BehindPostponed int `json:"behindPostponed,omitempty,omitzero"`
+
 	// Busy running handlers, on average over ten seconds
 	Busy int `json:"busy"`
 
@@ -3268,6 +3271,9 @@ type Pace struct {
 
 	// PerMinute events handled
 	PerMinute int `json:"perMinute"`
+
+	// Postponed waiting events that an ordered subscription has postponed; they are no backlog
+	Postponed int `json:"postponed,omitempty,omitzero"`
 
 	// RunSeconds mean of the runs that ended in the last minute; absent if none did
 	RunSeconds float64 `json:"runSeconds,omitempty,omitzero"`

@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
 )
 
@@ -75,11 +76,11 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
 	m.Handled = r.handled.read(r.deps.Mesh, r.deps.Failures, at, snap.Subscriptions)
-	failing := r.deps.Failures.Parked()
+	failing, running := r.deps.Failures.Parked(), bySubscription(snap.Processes)
 	for i := range snap.Subscriptions {
 		if sub := &snap.Subscriptions[i]; sub.Durable != nil {
 			m.Subs[sub.Name] = subscriptionCounters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Undelivered())}
-			if pace := subview.PaceOf(sub.Name, snap.Processes, r.deps.Mesh.Now()); pace != nil && pace.RunSeconds > 0 {
+			if pace := subview.PaceOf(sub.Name, running[sub.Name], r.deps.Mesh.Now()); pace != nil && pace.RunSeconds > 0 {
 				m.RunSeconds[sub.Name] = float32(pace.RunSeconds)
 			}
 		}
@@ -92,6 +93,17 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 		r.log.Debug().Err(err).Msg("a minute's rates were not stored; another server may have stored them")
 	}
 	r.lastMinute = at
+}
+
+// bySubscription gives each subscription its processes, with only its own entry, so that none searches those of all.
+func bySubscription(processes []roster.Process) map[string][]roster.Process {
+	by := map[string][]roster.Process{}
+	for _, p := range processes {
+		for i, sub := range p.Subscriptions {
+			by[sub.Name] = append(by[sub.Name], roster.Process{SeenAt: p.SeenAt, Subscriptions: p.Subscriptions[i : i+1]})
+		}
+	}
+	return by
 }
 
 // run caches the stored rates until ctx ends.

@@ -40,6 +40,9 @@ func PaceOf(subscription string, processes []roster.Process, now time.Time) *cli
 	if limit > 0 {
 		pace.Slots = min(pace.Slots, limit)
 	}
+	postponed := roster.PostponedInOrder(processes, now)[subscription]
+	pace.Postponed = postponed.Events
+	pace.BehindPostponed = postponed.Followers
 	pace.Busy = min(int(math.Round(busy)), pace.Slots)
 	pace.RunSeconds = runTime.Seconds() / float64(max(runs, 1))
 	return pace
@@ -63,7 +66,7 @@ func Estimate(sub *client.Subscription, fall *float64) {
 	}
 	pace.Trend = ""
 	pace.CatchUpSeconds = 0
-	backlog := Backlog(sub.States)
+	backlog := Backlog(sub.States) - pace.Postponed - pace.BehindPostponed
 	if backlog <= pace.Slots || sub.Paused {
 		return
 	}

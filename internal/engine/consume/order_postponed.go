@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/natsx/roster"
@@ -12,10 +13,10 @@ import (
 // notePostponement marks an ordered message whose wait its handler has planned. The mark lasts through the next run. An
 // event with a failure is counted as retrying instead.
 func (d *delivery) notePostponement(f *invoke.Failure) {
-	if d.ordered == nil || d.r.sub.Budget != nil {
+	if d.ordered == nil {
 		return
 	}
-	planned := f != nil && invoke.Cause(f) != nil && f.Postponed && !f.Outage && !f.NotCalled
+	planned := f != nil && invoke.Cause(f) != nil && f.Postponed && !f.Outage && !f.NotCalled && !strings.HasPrefix(f.Code, "webhook_")
 	d.ordered.postponed.Store(planned && (d.record == nil || d.record.Status != meshtype.RecordFailed))
 }
 

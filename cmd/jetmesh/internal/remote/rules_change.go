@@ -33,7 +33,8 @@ Receivers that get JSON for each failure:
 
 Sources (--source):
   all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead,
-  webhook.endpoint-disabled, subscription.unserved, subscription.unhealthy, relay.stalled`
+  webhook.endpoint-disabled, subscription.unserved, subscription.unhealthy, relay.stalled,
+  outbox.unhealthy`
 
 // ruleFlags are the flags for a rule's fields.
 type ruleFlags struct {

@@ -35,6 +35,9 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	}
 	t.Field("run time", runTime)
 	t.Field("rate", quantity.Grouped(p.PerMinute, "event")+" a minute")
+	if p.Postponed > 0 {
+		t.Field("postponed", fmt.Sprintf("%d of the waiting events, with %d behind them; the service's log has the reason", p.Postponed, p.BehindPostponed))
+	}
 	switch {
 	case p.Trend == subview.NotFalling:
 		t.Field("backlog", "not catching up")
