@@ -3810,7 +3810,7 @@ components:
         examined: {type: integer, description: 'how many were looked at, the oldest ones; of the others some may be refused, too'}
         refusedCount: {type: integer}
         overtaken: {type: integer, description: 'of a replay: the examined events among count whose ordered owner has handled a later event of their aggregate'}
-        planned: {type: integer, description: 'of a skip: the events among total that their handler has postponed. They have not failed; the filter planned leaves them out'}
+        planned: {type: integer, description: 'except of a replay: the events among total that their handler has postponed. They have not failed; the filter planned leaves them out'}
         refused: {type: array, description: 'ids that would be refused, the first 1,000', items: {$ref: '#/components/schemas/Refusal'}}
         preview: {type: string, description: 'to be given in place of ids and filter, for a job of just this set'}
         previewEndsAt: {type: string, format: date-time}

@@ -1169,7 +1169,7 @@ type BatchPreview struct {
 	// Overtaken of a replay: the examined events among count whose ordered owner has handled a later event of their aggregate
 	Overtaken int `json:"overtaken,omitempty,omitzero"`
 
-	// Planned of a skip: the events among total that their handler has postponed. They have not failed; the filter planned leaves them out
+	// Planned except of a replay: the events among total that their handler has postponed. They have not failed; the filter planned leaves them out
 	Planned int `json:"planned,omitempty,omitzero"`
 
 	// Preview to be given in place of ids and filter, for a job of just this set
