@@ -27,6 +27,7 @@ type StateCount struct {
 	Consumer string // empty for scheduled publishes
 	State    string
 	Events   int
+	Planned  int // the retrying events that their handler has postponed
 	// First and Last are the lowest and the highest Seq among the counted events.
 	First, Last int64
 }
@@ -130,7 +131,7 @@ func (n *counter) failures(ctx context.Context) error {
 	}
 	var c clauses
 	q.addFailures(&c)
-	source := `select f.seq, f.consumer, ` + q.stateOfFailure(&c) + ` as state, `
+	source := `select f.seq, f.consumer, f.planned, ` + q.stateOfFailure(&c) + ` as state, `
 	limit := failuresPerRow * maxCountedRows
 	if ofRow := q.beyondFailure(&c); ofRow == "" {
 		source += `true`
@@ -256,18 +257,19 @@ func (n *counter) classify(c *clauses, source string, states []string) string {
 	q := n.query
 	q.States = states
 	q.addTo(c, func(string) bool { return false })
-	return `select o.seq, o.consumer, ` + q.stateOfRow(c) + ` as state, ` + c.where() + ` as matches from (` + source + `) o`
+	return `select o.seq, o.consumer, false as planned, ` + q.stateOfRow(c) + ` as state, ` + c.where() + ` as matches from (` + source + `) o`
 }
 
-// count adds up the first rows of a statement with the columns seq, consumer, state and matches. If it reaches the limit,
-// the states are capped. It returns how many rows of each consumer it has read.
+// count adds up the first rows of a statement with the columns seq, consumer, planned, state and matches. If it reaches the
+// limit, the states are capped. It returns how many rows of each consumer it has read.
 func (n *counter) count(ctx context.Context, statement string, args []any, limit int, states []string) (read map[string]int, err error) {
 	rows, _ := n.tx.Query(ctx, n.schema.SQL(fmt.Sprintf(`
-		select consumer, state, matches is true, count(*), min(seq), max(seq) from (%s limit %d) r group by 1, 2, 3`, statement, limit)), args...) // ForEachRow returns the error
+		select consumer, state, matches is true, count(*), count(*) filter (where planned and state = 'retrying'), min(seq), max(seq)
+		from (%s limit %d) r group by 1, 2, 3`, statement, limit)), args...) // ForEachRow returns the error
 	var one StateCount
 	var matches bool
 	read, total := map[string]int{}, 0
-	_, err = pgx.ForEachRow(rows, []any{&one.Consumer, &one.State, &matches, &one.Events, &one.First, &one.Last}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&one.Consumer, &one.State, &matches, &one.Events, &one.Planned, &one.First, &one.Last}, func() error {
 		read[one.Consumer] += one.Events
 		total += one.Events
 		if matches {

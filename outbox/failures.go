@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh/meshtype"
+	"jetmesh/outbox/internal/store"
 )
 
 // A FailureGroup counts the events that failed for the same reason, or were skipped after such a failure.
@@ -26,6 +27,7 @@ type FailureGroup struct {
 	Retryable     int       // events that have another attempt planned
 	Exhausted     int       // events that wait for an operator
 	Postponed     int       // Retryable events that wait in their rows: postponed ones, and retries of FairBy or RetryFor
+	Planned       int       // Postponed events that have not failed: their handler returned [mesh.Postpone]
 	FirstSeenAt   time.Time // the first failure of an event that is in the group now
 	LastSeenAt    time.Time
 	NextRetryAt   *time.Time // the earliest planned retry
@@ -72,7 +74,7 @@ var largestVariants = fmt.Sprintf(`
 func (s Schema) FailureGroups(ctx context.Context, db SnapshotBeginner, f GroupFilter) (groups []FailureGroup, more bool, err error) {
 	groups, err = groupFailures(ctx, s, db, f, `
 		select g.fingerprint, f.consumer, f.event_type, f.aggregate_type, g.skipped, f.error_code, {{schema}}.error_pattern(coalesce(o.error_message, '')),
-			g.total, g.retryable, g.postponed, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text, cardinality(g.variants) / 3, v.list
+			g.total, g.retryable, g.postponed, g.planned, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text, cardinality(g.variants) / 3, v.list
 		from (select * from g order by case when skipped then 0 else total - retryable end desc, total desc, fingerprint, skipped limit 1001) g,
 			{{schema}}.failure f, lateral (`+largestVariants+`) v, lateral (select id, error_message from {{schema}}.outbox o where o.seq = v.seq offset 0) o
 		where f.seq = g.seq
@@ -88,7 +90,7 @@ func (s Schema) FailureGroups(ctx context.Context, db SnapshotBeginner, f GroupF
 func (s Schema) FailureSummary(ctx context.Context, db SnapshotBeginner, f GroupFilter) ([]FailureGroup, error) {
 	return groupFailures(ctx, s, db, f, `
 		select 0::bigint, f.consumer, f.event_type, f.aggregate_type, g.skipped, '', '', sum(g.total)::bigint, sum(g.retryable)::bigint, sum(g.postponed)::bigint,
-			min(g.first_failed_at), max(g.failed_at), min(g.next_retry_at), '', 0, null::json
+			sum(g.planned)::bigint, min(g.first_failed_at), max(g.failed_at), min(g.next_retry_at), '', 0, null::json
 		from g join {{schema}}.failure f on f.seq = g.seq group by f.consumer, f.event_type, f.aggregate_type, g.skipped
 		order by f.consumer, f.event_type, f.aggregate_type, g.skipped`)
 }
@@ -110,12 +112,13 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 		rows, err := tx.Query(ctx, s.SQL(`
 			with v as materialized (
 				select fingerprint, skipped, variant, count(*) as total, count(next_retry_at) as retryable, count(*) filter (where postponed) as postponed,
+					count(*) filter (where planned) as planned,
 					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq
 				from {{schema}}.failure f where `+c.where()+` group by fingerprint, skipped, variant
 			), g as materialized (
 				select fingerprint, skipped, sum(total)::bigint as total, sum(retryable)::bigint as retryable, sum(postponed)::bigint as postponed,
 					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq,
-					array_agg(array[seq, total, retryable]) as variants
+					sum(planned)::bigint as planned, array_agg(array[seq, total, retryable]) as variants
 				from v group by fingerprint, skipped
 			)`+query), c.args...)
 		if err != nil {
@@ -126,7 +129,7 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 			var skipped bool
 			var variants []FailureVariant
 			err = row.Scan(&fingerprint, &g.Consumer, &g.EventType, &g.AggregateType, &skipped, &g.ErrorCode, &g.Error,
-				&g.Total, &g.Retryable, &g.Postponed, &g.FirstSeenAt, &g.LastSeenAt, &g.NextRetryAt, &g.Sample, &g.VariantCount, &variants)
+				&g.Total, &g.Retryable, &g.Postponed, &g.Planned, &g.FirstSeenAt, &g.LastSeenAt, &g.NextRetryAt, &g.Sample, &g.VariantCount, &variants)
 			copy(g.variants[:], variants)
 			if fingerprint != 0 {
 				g.Fingerprint = fmt.Sprintf("%016x", uint64(fingerprint))
@@ -145,4 +148,30 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 		return nil, fmt.Errorf("outbox: group failed events: %w", err)
 	}
 	return groups, nil
+}
+
+// PostponedSince returns the rows among seqs whose handlers have postponed them, by [Row].Seq. Such a row has the status
+// failed, although its last run was no failure. The time is that of its first postponement, or of an earlier failure.
+func (s Schema) PostponedSince(ctx context.Context, db Querier, seqs []int64) (map[int64]time.Time, error) {
+	if err := s.Check(); err != nil || len(seqs) == 0 {
+		return nil, err
+	}
+	type postponement struct {
+		Seq   int64
+		Since time.Time
+	}
+	scan := func(row pgx.CollectableRow) (p postponement, err error) {
+		err = withHexTimes(row.Scan)(&p.Seq, &p.Since)
+		return p, err
+	}
+	found, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(`
+		select seq, `+store.HexTimes("first_failed_at")+` from {{schema}}.failure where seq = any($1) and planned`), seqs)
+	if err != nil {
+		return nil, fmt.Errorf("outbox: read postponed events: %w", s.explainMissing(err))
+	}
+	since := make(map[int64]time.Time, len(found))
+	for _, p := range found {
+		since[p.Seq] = p.Since
+	}
+	return since, nil
 }

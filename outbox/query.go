@@ -58,6 +58,7 @@ type Query struct {
 
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
 	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive
+	Planned   *bool    `json:",omitempty"` // true: postponed by their handler; false: all but those
 	// Unsearched is a consumer whose errors and headers the caller may not read: ErrorText and Tenant match none of its events.
 	Unsearched string `json:"-"`
 	// Hidden marks where the part of an error begins that the caller may not read: ErrorText must occur before Hidden
@@ -203,7 +204,8 @@ func (q *Query) onlyFailures() bool {
 }
 
 func (q *Query) hasFailureFilter() bool {
-	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed
+	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || q.Planned != nil ||
+		!q.FailedFrom.IsZero() || q.LatestFailed
 }
 
 // hidesConsumer reports whether a filter would reveal something about the events of Unsearched.

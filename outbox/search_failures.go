@@ -139,7 +139,7 @@ func (q *Query) beyondFailure(c *clauses) string {
 	return ""
 }
 
-// addFailureStatus adds the conditions for Statuses and Exhausted on table failure.
+// addFailureStatus adds the conditions for Statuses, Exhausted and Planned on table failure.
 func (q *Query) addFailureStatus(c *clauses) {
 	if len(q.Statuses) > 0 {
 		var skipped []bool
@@ -152,5 +152,8 @@ func (q *Query) addFailureStatus(c *clauses) {
 	}
 	if q.Exhausted != nil {
 		c.add("not f.skipped and (f.next_retry_at is null) = $%d", *q.Exhausted)
+	}
+	if q.Planned != nil {
+		c.add("f.planned = $%d", *q.Planned)
 	}
 }

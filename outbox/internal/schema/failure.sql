@@ -32,10 +32,15 @@ begin
                 where new.generation > 0 and a.event_id = new.id and a.generation < new.generation and a.error_code <> '')),
             new.updated_at, new.created_at,
             new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
-            {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message))
+            {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
+            -- A retry of FairBy or RetryFor waits in its row too, but raises the count. The codes are of waits that no handler has asked for.
+            coalesce(new.status = 'failed' and new.tracked_status = 'redeliver' and new.next_retry_at is not null and new.retry_count <= old.retry_count
+                and new.error_code not in ('no_handler', 'handler_timeout', 'held') and not starts_with(new.error_code, 'webhook_'), false))
         on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
             next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,
-            variant = excluded.variant, error_text = excluded.error_text;
+            variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned,
+            -- An event that has only been postponed has not been failing.
+            first_failed_at = case when f.planned and old.retry_count = 0 and new.retry_count > 0 then excluded.first_failed_at else f.first_failed_at end;
     elsif new.error_message is distinct from old.error_message then -- an erasure
         update {{schema}}.failure set error_text = {{schema}}.error_searchable(new.error_message) where seq = new.seq;
     end if;

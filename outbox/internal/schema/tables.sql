@@ -204,7 +204,7 @@ create table {{schema}}.failure (
     seq             bigint primary key, -- of the event's row
     fingerprint     bigint not null,    -- of consumer, types and error: a group's name. A number is counted in a third of a text's time
     skipped         boolean not null,   -- it does not fail any more: an operator skipped it
-    postponed       boolean not null,   -- its handler asked for a later delivery, which was no attempt
+    postponed       boolean not null,   -- it waits in its row: it is postponed, or a retry of FairBy or RetryFor
     next_retry_at   timestamptz,        -- null: exhausted, or skipped
     first_failed_at timestamptz not null,
     failed_at       timestamptz not null,
@@ -214,7 +214,8 @@ create table {{schema}}.failure (
     aggregate_type  text not null,
     error_code      text not null,
     variant         text collate "C" not null default 'none', -- see error_variant()
-    error_text      text -- a copy, so that a search does not read the outbox's wide rows
+    error_text      text, -- a copy, so that a search does not read the outbox's wide rows
+    planned         boolean not null default false -- its handler asked for a later delivery, which was no attempt
 ) with (autovacuum_vacuum_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05);
 create index failure_failed_at on {{schema}}.failure (failed_at, seq);
 

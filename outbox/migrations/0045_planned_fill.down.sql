@@ -1,0 +1,1 @@
+select 1; -- 0044 drops the column
