@@ -11,6 +11,10 @@ const (
 	Handled   = "handled"
 )
 
+// Postponed is the word that people see for a retrying event whose handler has asked for the wait. In the API it is the
+// code of a reason, not a state.
+const Postponed = "postponed"
+
 // All lists the states.
 var All = []string{Scheduled, Waiting, Running, Retrying, Exhausted, Skipped, Handled}
 

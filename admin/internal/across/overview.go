@@ -94,7 +94,7 @@ func mergedProblems(all parts[client.Overview], mayViewRelays bool) []client.Cau
 // recountFailures counts failed and skipped events from each outbox's rows. One outbox knows the others' events only by
 // their failure records, which a lost NATS store takes along. Records count for taps, and for outboxes without figures.
 func (s *Handlers) recountFailures(all *client.Counts, found parts[client.Overview]) {
-	all.Retrying, all.Exhausted, all.Skipped = 0, 0, 0
+	all.Retrying, all.Planned, all.Exhausted, all.Skipped = 0, 0, 0, 0
 	var counted []string
 	for _, p := range found {
 		hasRows := slices.ContainsFunc(p.body.Servers, func(s client.ServerState) bool { return s.Name == snapshot.PostgresServer && !s.AsOf.IsZero() })
@@ -102,6 +102,7 @@ func (s *Handlers) recountFailures(all *client.Counts, found parts[client.Overvi
 			continue
 		}
 		all.Retrying += p.body.Counts.Outbox.Retrying
+		all.Planned += p.body.Counts.Outbox.Planned
 		all.Exhausted += p.body.Counts.Outbox.Exhausted
 		all.Skipped += p.body.Counts.Outbox.Skipped
 		counted = append(counted, s.Peers.SourcesOf(p.Outbox.Source)...)

@@ -7,7 +7,6 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/peers"
-	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 )
 
@@ -110,7 +109,7 @@ func sumStates[T any](all parts[T], statesOf func(*T) *client.EventCounts) *clie
 		if p.body != nil {
 			states = statesOf(p.body)
 		}
-		subview.AddStates(sum, states)
+		ops.AddStates(sum, states)
 	}
 	return sum
 }

@@ -98,6 +98,11 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 		if missed, err = s.findUnreached(ctx, kind, b.Filter); err != nil {
 			return nil, err
 		}
+		if kind != client.ReplayEvents {
+			if missed.postponed, err = s.countPostponed(ctx, b.Ids, b.Filter); err != nil {
+				return nil, err
+			}
+		}
 		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, missed.note)
 	})
 	if err == nil && missed != nil {

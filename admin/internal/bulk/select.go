@@ -211,6 +211,9 @@ func describeFilter(filter any) string {
 	if exhausted, given := fields["exhausted"].(bool); given {
 		parts = append(parts, map[bool]string{true: "exhausted", false: "retrying"}[exhausted])
 	}
+	if planned, given := fields["planned"].(bool); given {
+		parts = append(parts, map[bool]string{true: "postponed", false: "not postponed"}[planned])
+	}
 	if fields["latest"] == true {
 		parts = append(parts, "latest of each event")
 	}

@@ -29,6 +29,7 @@ type unreached struct {
 	registered []published.Subscriber
 	uncopied   published.Uncopied
 	notes      []string
+	postponed  int // the selected events that their handler has postponed
 
 	consumers map[string]bool // of the events that the request means
 	running   map[string]bool // by event id: whether the request has selected that running event
@@ -145,10 +146,11 @@ func (u *unreached) addTo(ctx context.Context, body any) any {
 	if warning != "" {
 		warning += " With --status waiting and without --dry-run, a command has them copied first, as the console does. In the API, use requestCopies."
 	}
-	notes := slices.Concat(u.notes, u.noteClock(), u.noteRunning(), u.noteTaps(ctx))
+	notes := slices.Concat(u.notePostponed(), u.notes, u.noteClock(), u.noteRunning(), u.noteTaps(ctx))
 	switch b := body.(type) {
 	case client.BatchPreview:
 		b.WithoutCopy, b.Warning, b.Notes = n, warning, notes
+		b.Planned = u.postponed
 		return b
 	case client.Job:
 		b.WithoutCopy, b.Warning, b.Notes = n, warning, notes

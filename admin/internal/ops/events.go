@@ -28,7 +28,7 @@ func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEvent
 		Status: stringsOf(p.Status), State: stringsOf(p.State), Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, AggregateId: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, Tenant: p.Tenant, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 		WrittenFrom: p.WrittenFrom, WrittenTo: p.WrittenTo,
-		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
+		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, Planned: p.Planned, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
 	})
 	if err != nil {
 		return handler.Out{}, err

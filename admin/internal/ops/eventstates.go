@@ -1,8 +1,10 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -11,6 +13,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -42,7 +45,7 @@ func (r eventReader) query(f *client.EventFilter) (outbox.Query, error) {
 		Statuses: f.Status, States: f.State, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, Tenant: f.Tenant, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		WrittenFrom: f.WrittenFrom, WrittenTo: f.WrittenTo,
-		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
+		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, Planned: f.Planned, FailedFrom: f.FailedFrom,
 		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(r.ctx), Hidden: r.HiddenFromSearch(r.ctx),
 	}
 	if len(q.States) > 0 {
@@ -59,21 +62,35 @@ func (s *Handlers) checkTenantFilter(ctx context.Context, tenant string) error {
 	return nil
 }
 
-// describeAll is describe, and adds the times at which the copies among the rows were published.
+// describeAll is describe, and adds the times at which the copies among the rows were published, and which rows
+// are postponed.
 func (r eventReader) describeAll(rows ...outbox.Row) ([]client.Event, error) {
 	var copies []string
+	var retrying []int64
 	for i := range rows {
+		if rows[i].Status == outbox.StatusFailed && rows[i].NextRetryAt != nil {
+			retrying = append(retrying, rows[i].Seq)
+		}
 		if published.IDOf(&rows[i].Event) != "" {
 			copies = append(copies, rows[i].ID)
 		}
 	}
 	times, err := published.Log{DB: r.DB, Schema: r.Schema}.TimesOf(r.ctx, copies)
+	postponed, postponedErr := r.Schema.PostponedSince(r.ctx, r.DB, retrying)
 	events := make([]client.Event, len(rows))
 	for i := range rows {
 		events[i] = r.describe(&rows[i])
 		events[i].WrittenAt = render.UTC(times[rows[i].ID])
+		if since, found := postponed[rows[i].Seq]; found && events[i].State == client.EventRetrying {
+			events[i].WaitReason = postponement(since, events[i].NextRetryAt)
+		}
 	}
-	return events, err
+	return events, cmp.Or(err, postponedErr)
+}
+
+// postponement leaves out the handler's reason. That is the event's error, which not every caller may read.
+func postponement(since, until time.Time) client.WaitReason {
+	return client.WaitReason{Code: eventstate.Postponed, Since: since.UTC(), Until: until.UTC(), Text: "Its handler has asked to run it later. This is no failure."}
 }
 
 // describe converts a row, with its present state.
@@ -104,7 +121,7 @@ func (s *Handlers) CountEvents(ctx context.Context, in handler.In[client.CountEv
 		Status: stringsOf(p.Status), Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, AggregateId: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, Tenant: p.Tenant, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 		WrittenFrom: p.WrittenFrom, WrittenTo: p.WrittenTo,
-		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
+		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, Planned: p.Planned, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
 	})
 	if err != nil {
 		return handler.Out{}, err

@@ -53,6 +53,7 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 		to.Retryable += g.Retryable
 		to.Exhausted += g.Exhausted
 		to.Postponed += g.Postponed
+		to.Planned += g.Planned
 		if g.FirstSeenAt.Before(to.FirstSeenAt) {
 			to.FirstSeenAt = g.FirstSeenAt
 		}
@@ -108,7 +109,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
-		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed,
+		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed, Planned: g.Planned,
 		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: render.OptionalTime(g.NextRetryAt), SampleId: g.Sample, Source: source,
 	}, g.Variants(), g.VariantCount)
 }

@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -33,9 +34,13 @@ func (s *Handlers) ListPublishedEvents(ctx context.Context, r handler.In[client.
 		Type: p.EventType, AggregateType: p.AggregateType, AggregateID: p.AggregateId, IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId,
 		Tenant: p.Tenant, From: p.From, To: p.To,
 	}, s.payloadMatcher(ctx, p.PayloadText), p.Limit, p.Cursor)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	postponed, err := s.postponedCopies(ctx, page.Items...)
 	answer := client.PublishedEventPage{Items: make([]client.PublishedEvent, len(page.Items)), NextCursor: page.NextCursor, SearchedTo: render.UTC(page.SearchedTo)}
 	for i := range page.Items {
-		answer.Items[i] = reader.describePublished(&page.Items[i], maxListedSubscribers)
+		answer.Items[i] = reader.describePublished(&page.Items[i], postponed, maxListedSubscribers)
 	}
 	return handler.Out{Body: answer}, err
 }
@@ -46,13 +51,30 @@ func (s *Handlers) GetPublishedEvent(ctx context.Context, r handler.In[handler.N
 	if err != nil {
 		return handler.Out{}, err
 	}
-	answer := s.eventReader(ctx).describePublished(&e, maxShownSubscribers)
+	postponed, err := s.postponedCopies(ctx, e)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	answer := s.eventReader(ctx).describePublished(&e, postponed, maxShownSubscribers)
 	answer.Headers = webhook.ShownHeaders(e.Headers)
 	answer.Payload, answer.PayloadBase64 = render.Payload(e.Payload, e.ContentType)
 	return handler.Out{Body: answer}, nil
 }
 
-func (r eventReader) describePublished(e *published.Event, maxSubscribers int) client.PublishedEvent {
+// postponedCopies returns since when the copies of events have been postponed, by their seq.
+func (s *Handlers) postponedCopies(ctx context.Context, events ...published.Event) (map[int64]time.Time, error) {
+	var retrying []int64
+	for i := range events {
+		for _, status := range events[i].Subscribers {
+			if status.State == published.Retrying {
+				retrying = append(retrying, status.CopySeq)
+			}
+		}
+	}
+	return s.Schema.PostponedSince(ctx, s.DB, retrying)
+}
+
+func (r eventReader) describePublished(e *published.Event, postponed map[int64]time.Time, maxSubscribers int) client.PublishedEvent {
 	answer := client.PublishedEvent{
 		Id: e.ID, EventType: e.Type, AggregateType: e.AggregateType, AggregateId: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceId: e.TraceID,
 		ContentType: e.ContentType, CreatedAt: e.CreatedAt.UTC(), NumberedAt: render.UTC(e.NumberedAt), Position: e.Position,
@@ -61,7 +83,7 @@ func (r eventReader) describePublished(e *published.Event, maxSubscribers int) c
 	for _, c := range e.Counts() {
 		answer.States = append(answer.States, client.StateCount{State: string(c.State), Count: c.Count})
 	}
-	byState := map[client.EventState]int{}
+	byState, planned := map[client.EventState]int{}, map[string]int{}
 	for i, s := range e.Subscribers {
 		status := client.SubscriberStatus{
 			Consumer: s.Consumer, State: string(s.State), Removed: s.Removed, CopyId: s.CopyID, RetryCount: s.RetryCount,
@@ -70,6 +92,10 @@ func (r eventReader) describePublished(e *published.Event, maxSubscribers int) c
 		if row, found := copyOf(e, &s); found {
 			status.EventState, status.Running, status.WaitReason = r.explain(&row)
 			byState[status.EventState]++
+		}
+		if since, found := postponed[s.CopySeq]; found && status.EventState == client.EventRetrying {
+			status.WaitReason = postponement(since, s.NextRetryAt)
+			planned[eventstate.Retrying]++
 		}
 		if access.ActorOf(r.ctx).MissingPermission(access.ViewEvents, s.Consumer) == "" {
 			status.ErrorMessage, _ = render.SplitStack(s.ErrorMessage)
@@ -80,7 +106,7 @@ func (r eventReader) describePublished(e *published.Event, maxSubscribers int) c
 	}
 	for _, state := range eventstate.All {
 		if n := byState[client.EventState(state)]; n > 0 {
-			answer.EventStates = append(answer.EventStates, client.StateCount{State: state, Count: n})
+			answer.EventStates = append(answer.EventStates, client.StateCount{State: state, Count: n, Planned: planned[state]})
 		}
 	}
 	return answer

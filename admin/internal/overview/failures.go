@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/text/clip"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -30,9 +31,48 @@ func failureCauses(groups []client.FailureGroup, owners map[string]string, t *sn
 		byType[k] = append(byType[k], g)
 	}
 	for _, k := range keys {
-		causes = append(causes, failureCause(byType[k], k.subscription, t))
+		failed := slices.DeleteFunc(slices.Clone(byType[k]), func(g client.FailureGroup) bool { return g.Planned > 0 && g.Planned == g.Total })
+		if len(failed) > 0 {
+			causes = append(causes, failureCause(failed, k.subscription, t))
+		}
+		postponed := slices.DeleteFunc(byType[k], func(g client.FailureGroup) bool { return g.Planned == 0 })
+		if len(postponed) > 0 {
+			causes = append(causes, postponedCause(postponed, k.subscription))
+		}
 	}
 	return causes
+}
+
+// eventsPostponed is the errorCode of a cause about postponed events.
+const eventsPostponed = "events_postponed"
+
+// postponedCause sums up the postponed events of one type. The largest group supplies the reason. Its code is that of
+// [overdueCauses].
+func postponedCause(groups []client.FailureGroup, subscription string) client.Cause {
+	g := slices.MaxFunc(groups, func(a, b client.FailureGroup) int {
+		return cmp.Or(a.Planned-b.Planned, strings.Compare(b.Fingerprint, a.Fingerprint))
+	})
+	if g.Consumer == command.BridgeConsumer { // as in failureCause
+		g.SampleError = ""
+	}
+	c := client.Cause{Kind: "events", Code: client.EventsWaiting, ErrorCode: eventsPostponed, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
+		Error: g.Error, SampleError: g.SampleError, SampleId: g.SampleId, Subscription: subscription, Source: g.Source,
+		Command: "events ls --status postponed --consumer " + g.Consumer + " --type " + g.EventType}
+	for i := range groups {
+		c.Count += groups[i].Planned
+		if groups[i].FirstSeenAt.Before(c.Since) {
+			c.Since = groups[i].FirstSeenAt
+		}
+	}
+	c.Text = fmt.Sprintf("%s is postponed in %s (%s): %s.", c.EventType, c.Consumer, quantity.Of(c.Count, "event"), reasonOf(&c))
+	if len(groups) > 1 {
+		c.Text += fmt.Sprintf(" There are %d different reasons.", len(groups))
+	}
+	return c
+}
+
+func reasonOf(c *client.Cause) string {
+	return cmp.Or(clip.Text(errorgroup.Gist(c.SampleError), 200), c.Error, c.ErrorCode)
 }
 
 // failureCause sums up the groups of one type. The group with the most exhausted events supplies the error.
@@ -47,7 +87,7 @@ func failureCause(groups []client.FailureGroup, subscription string, t *snapshot
 		Error: g.Error, SampleError: g.SampleError, SampleId: g.SampleId, Subscription: subscription, Source: g.Source, ConsoleUrl: g.ConsoleUrl}
 	for i := range groups {
 		one := &groups[i]
-		c.Count += one.Total
+		c.Count += one.Total - one.Planned
 		c.Exhausted += one.Exhausted
 		c.VariantCount += max(one.VariantCount, 1)
 		if one.FirstSeenAt.Before(c.Since) {
@@ -91,8 +131,7 @@ func failureText(c *client.Cause, receiver string, severalGroups bool) string {
 	if c.Count > c.Exhausted {
 		states = append(states, fmt.Sprint(c.Count-c.Exhausted, " retrying"))
 	}
-	why := cmp.Or(clip.Text(errorgroup.Gist(c.SampleError), 200), c.Error, c.ErrorCode)
-	text := fmt.Sprintf("%s is failing in %s (%s): %s.", c.EventType, receiver, strings.Join(states, ", "), why)
+	text := fmt.Sprintf("%s is failing in %s (%s): %s.", c.EventType, receiver, strings.Join(states, ", "), reasonOf(c))
 	switch {
 	case severalGroups:
 		text += fmt.Sprintf(" There are at least %d different errors.", c.VariantCount)

@@ -28,6 +28,7 @@ type Tally struct {
 
 type failureCounts struct {
 	retrying, exhausted, skipped int
+	planned                      int // the retrying events that their handler has postponed
 	unacked                      int // the retrying events whose messages still count in the subscription's lag
 }
 
@@ -38,12 +39,13 @@ type retryingGroup struct {
 
 type typeKey struct{ subscription, source, consumer, eventType string }
 
-func (f failureCounts) plus(status string, total, retryable, postponed int) failureCounts {
+func (f failureCounts) plus(status string, total, retryable, postponed, planned int) failureCounts {
 	if status == outbox.StatusSkipped {
 		f.skipped += total
 		return f
 	}
 	f.retrying += retryable
+	f.planned += planned
 	f.exhausted += total - retryable
 	f.unacked += retryable - postponed
 	return f
@@ -52,12 +54,12 @@ func (f failureCounts) plus(status string, total, retryable, postponed int) fail
 // Tally counts the events in a snapshot and in the failure records.
 func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	t := &Tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, Blocked: s.Blocked, snap: s}
-	add := func(key typeKey, status string, total, retryable, postponed int) {
-		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed)
-		if status == outbox.StatusFailed {
+	add := func(key typeKey, status string, total, retryable, postponed, planned int) {
+		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed, planned)
+		if status == outbox.StatusFailed && total > planned {
 			sum := t.ofType[key]
 			sum.Groups++
-			sum.Count += total
+			sum.Count += total - planned
 			sum.Exhausted += total - retryable
 			t.ofType[key] = sum
 		}
@@ -66,7 +68,7 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	t.stale = fresh.Stale
 	t.overtime = failures.Overtime()
 	for _, g := range records {
-		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.InOutbox)
+		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.InOutbox, 0)
 		if g.Retryable > 0 {
 			t.retrying = append(t.retrying, retryingGroup{g.Subscription, g.ErrorCode, g.FirstSeenAt})
 		}
@@ -75,9 +77,9 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	for _, groups := range [][]outbox.FailureGroup{s.Failures, s.unlistedFailures} {
 		for i := range groups {
 			g := &groups[i]
-			t.rows = t.rows.plus(g.Status, g.Total, g.Retryable, g.Postponed)
-			add(typeKey{owners[g.Consumer], s.Relay.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.Postponed)
-			if g.Retryable > 0 {
+			t.rows = t.rows.plus(g.Status, g.Total, g.Retryable, g.Postponed, g.Planned)
+			add(typeKey{owners[g.Consumer], s.Relay.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.Postponed, g.Planned)
+			if g.Retryable > g.Planned {
 				t.retrying = append(t.retrying, retryingGroup{owners[g.Consumer], g.ErrorCode, g.FirstSeenAt})
 			}
 		}
@@ -93,7 +95,7 @@ func (t *Tally) FailuresOfType(c *client.Cause) client.TypeFailures {
 // Counts splits a subscription's messages by state. For a webhook queue, undelivered is the number of all its messages.
 func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	f := t.failures[name]
-	c := client.Counts{Retrying: f.retrying, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name])}
+	c := client.Counts{Retrying: f.retrying, Planned: f.planned, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name])}
 	running := max(unacked-f.unacked, 0)
 	for i := range t.Blocked[name] {
 		c.Blocked += max(t.Blocked[name][i].Followers, 0)
@@ -137,7 +139,7 @@ func (s *Snapshot) Backlogs() map[string]backlog {
 
 // Totals sums up the counts for the whole mesh, for this outbox, and for the webhook queues.
 func (t *Tally) Totals(snap *Snapshot) client.MeshCounts {
-	sums := client.MeshCounts{Outbox: client.Counts{Retrying: t.rows.retrying, Exhausted: t.rows.exhausted, Skipped: t.rows.skipped}}
+	sums := client.MeshCounts{Outbox: client.Counts{Retrying: t.rows.retrying, Planned: t.rows.planned, Exhausted: t.rows.exhausted, Skipped: t.rows.skipped}}
 	backlogs := snap.Backlogs()
 	for name := range t.failures {
 		if _, known := backlogs[name]; !known {
@@ -161,6 +163,7 @@ func addCounts(sum *client.Counts, c client.Counts) {
 	sum.Blocked += c.Blocked
 	sum.BlockedAggregates += c.BlockedAggregates
 	sum.Retrying += c.Retrying
+	sum.Planned += c.Planned
 	sum.Exhausted += c.Exhausted
 	sum.Skipped += c.Skipped
 }
@@ -206,6 +209,7 @@ func subtractGroups(summary, groups []outbox.FailureGroup) (rest []outbox.Failur
 			sum.Total = sum.Total - g.Total
 			sum.Retryable = sum.Retryable - g.Retryable
 			sum.Postponed = sum.Postponed - g.Postponed
+			sum.Planned = sum.Planned - g.Planned
 		}
 	}
 	for i := range summary {

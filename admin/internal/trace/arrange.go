@@ -135,5 +135,6 @@ func summarize(request *client.TraceNode, steps []client.TraceNode) {
 			end = ended
 		}
 	}
+	request.Planned = request.State == "retrying" && onlyPostponed(steps)
 	request.TookMs = render.Millis(end.Sub(request.At))
 }

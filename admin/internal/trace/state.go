@@ -77,7 +77,7 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 			it.Details["state"] = states[it.EventId]
 		}
 	}
-	return nil
+	return t.markPostponed(ctx, rows, func(id string) bool { return worst[id] == "retrying" || worst[id] == "exhausted" })
 }
 
 // stateOfEvent combines the row's status with the event's worst state at a tap, which is "" if no tap has anything left

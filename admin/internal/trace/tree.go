@@ -3,6 +3,7 @@ package trace
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -72,6 +73,14 @@ func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error)
 	steps := slices.DeleteFunc(c.nodes(), func(n client.TraceNode) bool { return !slices.Contains(traces, n.TraceId) })
 	if len(steps) == 0 {
 		return handler.Out{}, nothingFound(r.Id, c.incomplete)
+	}
+	postponed, err := postponedAmong(ctx, s.Deps, slices.Collect(maps.Values(c.written)))
+	if err := c.ignoreOutage(err, "postponements"); err != nil {
+		return handler.Out{}, err
+	}
+	for i := range steps {
+		n := &steps[i]
+		n.Planned = n.Kind == client.TraceNodeHandler && !n.Tap && !n.OfCommand && postponed[n.RecordId]
 	}
 	answer.Nodes = arrangeByCause(steps)
 	answer.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(c.incomplete, c.withheld...))))

@@ -211,10 +211,11 @@ func (s *subject) relay() {
 }
 
 func (s *subject) retries() {
-	if s.failures.Retrying == 0 {
+	failed := s.failures.Retrying - s.failures.Planned
+	if failed <= 0 {
 		return
 	}
-	c := Condition{State: Retrying, Level: Notice, Evidence: "has " + quantity.Of(s.failures.Retrying, "retrying event"), Remedy: "`jetmesh overview` shows the errors"}
+	c := Condition{State: Retrying, Level: Notice, Evidence: "has " + quantity.Of(failed, "retrying event"), Remedy: "`jetmesh overview` shows the errors"}
 	if d := s.sub.Durable; d != nil && d.Ordered {
 		c.State = Blocked
 		c.Evidence += "; later events of the same aggregate wait"

@@ -49,6 +49,7 @@ type Facts struct {
 type Failures struct {
 	Retrying, Exhausted int
 	Postponed           int           // among the retrying ones; they wait in Postgres
+	Planned             int           // among the postponed ones; their handler has asked for the wait, so they have not failed
 	Overtime            view.Overtime // among the retrying ones; they have no attempts left
 	TimedOut            bool          // some are retrying after a timeout
 	UnhandledSince      time.Time     // since when events have waited for a handler of their type
