@@ -33,13 +33,9 @@ func TestOnlyAHandlersPostponementIsPlanned(t *testing.T) {
 		d.waitInRow("webhook", "webhook_disabled", "0")
 	}
 	const rows = ` from mesh.failure f join mesh.outbox o using (seq) `
-	expectPlanned := func(ids ...string) {
+	expectPlanned := func(ids string) {
 		t.Helper()
-		want := map[string]string{}
-		for _, id := range ids {
-			want[id] = "shipping"
-		}
-		expectSame(t, d.pairs(`select aggregate_id, o.consumer`+rows+`where planned`), want)
+		expectSame(t, d.pairs(`select 'planned', coalesce(string_agg(aggregate_id, ','), '')`+rows+`where planned`), map[string]string{"planned": ids})
 	}
 	runAll("1")
 	must(t, d.migrate())
@@ -53,7 +49,7 @@ func TestOnlyAHandlersPostponementIsPlanned(t *testing.T) {
 	expectSame(t, d.pairs(`select aggregate_id, 'failing since now'`+rows+`where first_failed_at = failed_at`), map[string]string{"unpaid": "failing since now"})
 
 	d.exec(`update mesh.outbox set status = 'skipped', tracked_status = 'skipped', next_retry_at = null, settled_at = now() where aggregate_id = 'retried'`)
-	expectPlanned()
+	expectPlanned("")
 
 	must(t, outbox.DefaultSchema.MigrateDown(t.Context(), d.conn.Conn(), beforePlanned, false))
 	d.waitInRow("unpaid", "handler_error", "1")
