@@ -52,7 +52,7 @@ func TestCommandsAreOperated(t *testing.T) {
 		}
 	}
 	o.expect(operate.ExitNotFound, "", "command nobody", "commands show nobody")
-	o.expect(exitUsage, "", "invalid_request", "commands ls --status dispatched") // an event's
+	o.expect(exitUsage, "", "--status must be waiting, running, retrying", "commands ls --status dispatched") // an event's
 
 	// Some are done, some refused.
 	other := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/2 --payload {}")[0].Record.Id

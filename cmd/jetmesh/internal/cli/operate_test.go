@@ -78,7 +78,7 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 		"events skip ..":                                                          "is not an id",
 		"events ls --limit 201":                                                   "--limit must be between 1 and 200",
 		"events ls --since yesterday":                                             "--since",
-		"events ls -o yaml":                                                       "-o must be table or json",
+		"events ls -o yaml":                                                       "-o must be table, terminal or json",
 		"events ls --admin-url 127.0.0.1:1":                                       "--admin-url must look like",
 		"events ls --admin-timeout -1s":                                           "--admin-timeout must not be negative",
 		"events ls --token s3cret --token-file " + empty:                          "are both set",

@@ -51,7 +51,13 @@ one without the permission, 5 the record is in the wrong state or has changed, 6
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(s.FlagError)
 	s.Register(root.PersistentFlags())
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.Complete(cmd) }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		err := s.Complete(cmd)
+		if output := cmd.Flag("output"); output != nil && output.Value.String() == "terminal" {
+			operate.UseTerminalForm(cmd.OutOrStdout())
+		}
+		return err
+	}
 	root.AddCommand(serve.Command(&s), dev.Command(&s), newConfig(&s), newVersion(), newMan())
 	root.AddCommand(settings.AllowDev(remote.Commands(&s))...)
 	root.AddCommand(settings.AllowDev(direct.Commands(&s))...)

@@ -73,7 +73,7 @@ func TestSubsCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.Expect(operate.ExitNotFound, "", "no such subscription: \"nobody\" (not_found)", "subs", "show", "nobody")
-	o.Expect(exitUsage, "", "-o must be table or json", "subs", "ls", "-o", "xml")
+	o.Expect(exitUsage, "", "-o must be table, terminal or json", "subs", "ls", "-o", "xml")
 	o.Expect(exitUsage, "", "accepts 1 arg", "subs", "show")
 
 	inUse := "being consumed: stop its processes, or force it (orders)"

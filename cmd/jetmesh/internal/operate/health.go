@@ -16,6 +16,9 @@ func Health(h *client.SubscriptionHealth) DualText {
 		return DualText{}
 	}
 	cell := DualText{Terminal: strings.ReplaceAll(h.State, "-", " "), Piped: h.State}
+	if h.State == subhealth.Blocked {
+		cell.Terminal = "waiting for retry"
+	}
 	switch {
 	case h.Level == subhealth.Attention:
 		cell.Terminal = "! " + cell.Terminal

@@ -27,6 +27,13 @@ func Unescaped(w io.Writer) io.Writer {
 	return w
 }
 
+// UseTerminalForm gives a pipe the words and columns of a terminal. w must come from [Escaped].
+func UseTerminalForm(w io.Writer) {
+	if e, ok := w.(*escaper); ok {
+		e.terminalForm = true
+	}
+}
+
 // IsTerminal reports whether w writes to a terminal.
 func IsTerminal(w io.Writer) bool {
 	f, ok := Unescaped(w).(*os.File)
@@ -34,8 +41,9 @@ func IsTerminal(w io.Writer) bool {
 }
 
 type escaper struct {
-	w      io.Writer
-	colour bool
+	w            io.Writer
+	colour       bool
+	terminalForm bool // see UseTerminalForm
 
 	mu      sync.Mutex
 	partial []byte // an incomplete UTF-8 sequence, held until the next write

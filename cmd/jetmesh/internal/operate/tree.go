@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/text/quantity"
 )
@@ -122,6 +123,8 @@ func stepNote(n *client.TraceNode) string {
 		return "purged, or in another trace or outbox: " + n.RecordId
 	case !n.NotBefore.IsZero():
 		return "due at " + Time(n.NotBefore)
+	case n.State == eventstate.Postponed:
+		return cmp.Or(errorgroup.Gist(n.Error), n.ErrorCode) + ": " + n.RecordId
 	case n.ErrorCode != "":
 		return fmt.Sprintf("%s (%s): %s", cmp.Or(errorgroup.Gist(n.Error), n.ErrorCode), quantity.Grouped(n.Failures, "failed attempt"), n.RecordId)
 	case n.Failures > 0:

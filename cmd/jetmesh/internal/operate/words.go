@@ -40,6 +40,8 @@ var terminalTitles = map[string]string{
 	"died":            "exhausted",
 	"pending":         "not handled yet",
 	"owner of":        "handler of",
+	"blocked":         "waiting for retry",
+	"held":            "waiting for operator",
 }
 
 // Say prints a line that scripts may read. A terminal gets it through [Reword].

@@ -9,10 +9,17 @@ import (
 	"golang.org/x/term"
 )
 
-// Width returns the number of columns of the terminal that w writes to, or 0 if w is not a terminal.
+// endless is the width of a pipe in the terminal's form. grep needs lines that are neither cut nor wrapped.
+const endless = 1 << 30
+
+// Width returns the number of columns of the terminal that w writes to. It returns 0 if w is not a terminal, unless
+// [UseTerminalForm] was called.
 func Width(w io.Writer) (columns int) {
 	if f, ok := Unescaped(w).(*os.File); ok {
 		columns, _, _ = term.GetSize(int(f.Fd()))
+	}
+	if e, ok := w.(*escaper); ok && e.terminalForm && columns <= 0 {
+		return endless
 	}
 	return max(columns, 0)
 }

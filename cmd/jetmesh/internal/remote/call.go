@@ -101,7 +101,7 @@ func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Comman
 	return cmd
 }
 
-func completeOutput(cmd *cobra.Command) { completeValues(cmd, "output", "table", "json") }
+func completeOutput(cmd *cobra.Command) { completeValues(cmd, "output", "table", "terminal", "json") }
 
 // NewClient returns an admin API client for the settings. transport may be nil.
 func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Client, error) {

@@ -119,6 +119,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 		missing.replace(&preview.Value.WithoutCopy, &preview.Value.Warning)
 		c.hintAtMissingCopies(preview.Value.WithoutCopy, preview.Value.Warning)
 		c.printNotes("", preview.Value.Notes)
+		c.hintAtPostponed(&preview.Value)
 		if preview.Value.Incomplete {
 			c.printHint("The count is incomplete: some %ss cannot be reached now.", k.noun)
 		}

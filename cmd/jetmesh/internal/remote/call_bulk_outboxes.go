@@ -64,6 +64,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			sum.Count += preview.Value.Count
 			sum.RefusedCount += refusedCount(preview.Value)
 			sum.Overtaken += preview.Value.Overtaken
+			sum.Planned += preview.Value.Planned
 			if warning := preview.Value.Warning; warning != "" {
 				c.hintAtMissingCopies(preview.Value.WithoutCopy, p.Outbox+": "+warning)
 			} else {
@@ -73,6 +74,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 		}
 		return err
 	})
+	c.hintAtPostponed(&sum)
 	c.hintAtMissingCopies(sum.WithoutCopy, "")
 	if bulk.dryRun {
 		return c.printParts(k, v, parts)

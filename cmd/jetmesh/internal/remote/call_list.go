@@ -119,6 +119,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 			return err
 		}
 		for _, row := range page.Items {
+			c.setApartPostponed(&row)
 			table.Row(l.row(row)...)
 		}
 		if err := table.Flush(); err != nil {
@@ -248,6 +249,7 @@ func printOne[T any](c *adminCall, get func(context.Context) (T, error), show fu
 	if c.json {
 		return c.printJSON(answer.WithETag())
 	}
+	c.setApartPostponed(&answer.Value)
 	table := c.table()
 	show(table, answer)
 	return table.Flush()

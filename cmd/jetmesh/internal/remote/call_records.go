@@ -18,6 +18,7 @@ import (
 // recordFilter holds the flags that select events or commands.
 type recordFilter struct {
 	status, consumer, recordType, aggregateType, aggregateID, key, traceID string
+	states                                                                 []string // the words of --status that the command's help lists
 	since, until                                                           operate.TimeFlag
 }
 
@@ -34,6 +35,7 @@ func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 func (f *recordFilter) register(cmd *cobra.Command, kind string, states []string) {
 	f.registerGroup(cmd, kind)
 	flags := cmd.Flags()
+	f.states = states
 	flags.StringVar(&f.status, "status", "", "only these states, comma-separated: "+joinWithOr(states)+"; or a status that a pipe prints")
 	flags.StringVar(&f.aggregateID, "aggregate-id", "", "only this aggregate id")
 	flags.StringVar(&f.key, "key", "", "only this idempotency key")

@@ -34,6 +34,9 @@ func newCommandsList(s *settings.Settings) *cobra.Command {
 	var p paging
 	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if err := f.checkCommandStatus(c); err != nil {
+			return err
+		}
 		return listing[client.Command]{
 			plural: "commands",
 			fetch:  f.commandPages(c),

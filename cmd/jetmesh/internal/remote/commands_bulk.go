@@ -24,7 +24,7 @@ func (f *recordFilter) commandBatch(r *bulkRequest) client.CommandBatch {
 func newCommandsReplay(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "replay", flags: actionFlags{hasIfMatch: true, hasReset: true}, do: recordAction((*client.Client).ReplayCommand, (*actionFlags).replayBody)}
-	cmd := newBulkReplay(s, commandResource, bulkCommand{single: one, hasFilter: f.isSet, find: f.findCommands, batch: batchAction((*client.Client).PreviewReplayCommands, (*client.Client).ReplayCommands, func(r *bulkRequest) client.CommandReplayBatch {
+	cmd := newBulkReplay(s, commandResource, bulkCommand{single: one, hasFilter: f.isSet, resolve: f.checkCommandStatus, find: f.findCommands, batch: batchAction((*client.Client).PreviewReplayCommands, (*client.Client).ReplayCommands, func(r *bulkRequest) client.CommandReplayBatch {
 		return client.CommandReplayBatch{Ids: r.ids, Filter: f.commandFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ResetRetries: r.resetRetries}
 	})})
 	f.register(cmd, "commandType", replayableStates)
@@ -34,7 +34,7 @@ func newCommandsReplay(s *settings.Settings) *cobra.Command {
 func newCommandsSkip(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "skip", short: "Skip commands, unless they are running or handled", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipCommand, (*actionFlags).plainBody)}
-	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, find: f.findCommands, batch: batchAction((*client.Client).PreviewSkipCommands, (*client.Client).SkipCommands, f.commandBatch)})
+	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, resolve: f.checkCommandStatus, find: f.findCommands, batch: batchAction((*client.Client).PreviewSkipCommands, (*client.Client).SkipCommands, f.commandBatch)})
 	f.register(cmd, "commandType", markableStates)
 	return cmd
 }
@@ -42,7 +42,7 @@ func newCommandsSkip(s *settings.Settings) *cobra.Command {
 func newCommandsFail(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "fail", short: "Mark commands failed; this counts as a failed attempt", flags: actionFlags{hasIfMatch: true, hasFailure: true}, do: recordAction((*client.Client).FailCommand, (*actionFlags).failBody)}
-	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, find: f.findCommands, batch: batchAction((*client.Client).PreviewFailCommands, (*client.Client).FailCommands, func(r *bulkRequest) client.CommandFailBatch {
+	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, resolve: f.checkCommandStatus, find: f.findCommands, batch: batchAction((*client.Client).PreviewFailCommands, (*client.Client).FailCommands, func(r *bulkRequest) client.CommandFailBatch {
 		return client.CommandFailBatch{Ids: r.ids, Filter: f.commandFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
 	})})
 	f.register(cmd, "commandType", markableStates)
@@ -52,7 +52,7 @@ func newCommandsFail(s *settings.Settings) *cobra.Command {
 func newCommandsMarkHandled(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "mark-handled", short: "Mark commands handled without running them, unless they were skipped", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SucceedCommand, (*actionFlags).plainBody)}
-	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbSucceed, single: one, hasFilter: f.isSet, find: f.findCommands, batch: batchAction((*client.Client).PreviewSucceedCommands, (*client.Client).SucceedCommands, f.commandBatch)})
+	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbSucceed, single: one, hasFilter: f.isSet, resolve: f.checkCommandStatus, find: f.findCommands, batch: batchAction((*client.Client).PreviewSucceedCommands, (*client.Client).SucceedCommands, f.commandBatch)})
 	f.register(cmd, "commandType", markableStates)
 	return cmd
 }

@@ -20,15 +20,21 @@ var commandStatusOf = map[string]string{
 	"failed": "failed", "failing": "failed", "retrying": "failed", "exhausted": "failed",
 }
 
+// checkCommandStatus refuses a word of --status that no command has.
+func (f *recordFilter) checkCommandStatus(*adminCall) error {
+	for _, word := range splitCommas(f.status) {
+		if commandStatusOf[word] == "" {
+			return settings.NewUsageError(fmt.Errorf("--status must be %s, not %q", joinWithOr(f.states), settings.Shorten(word)))
+		}
+	}
+	return nil
+}
+
 // commandStatus returns the one status that the API filters by, or "" if --status has several.
 func (f *recordFilter) commandStatus() string {
 	var statuses []string
 	for _, word := range splitCommas(f.status) {
-		status, known := commandStatusOf[word]
-		if !known {
-			return f.status // the server refuses it
-		}
-		statuses = append(statuses, status)
+		statuses = append(statuses, commandStatusOf[word])
 	}
 	statuses = distinct(statuses)
 	if len(statuses) == 1 {

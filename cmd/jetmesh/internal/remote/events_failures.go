@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/eventstate"
 )
 
 // eventFilter holds the flags that select events.
@@ -21,6 +22,8 @@ type eventFilter struct {
 	codes          []string
 	exhausted      bool
 	exhaustedFlag  *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
+	postponed      bool
+	postponedFlag  *pflag.Flag
 	consumerFlag   *pflag.Flag // the former name of --subscriber; a flag of its own, since it chooses the clock
 	tenant         string
 	byStatus       statusFilter // set by resolve
@@ -46,13 +49,16 @@ func (f *eventFilter) register(cmd *cobra.Command, states []string) {
 	f.errorFilter.register(cmd)
 	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
 	f.exhaustedFlag = flags.Lookup("exhausted")
+	flags.BoolVar(&f.postponed, "postponed", false, "only events that their handler has postponed; with =false, only those that have failed")
+	f.postponedFlag = flags.Lookup("postponed")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
-	settings.CommandLineOnly(cmd, code, "consumer", "exhausted", "failed-since")
+	settings.CommandLineOnly(cmd, code, "consumer", "exhausted", "postponed", "failed-since")
 }
 
 // isSet reports whether any filter flag was given.
 func (f *eventFilter) isSet() bool {
-	return f.recordFilter.isSet() || f.errorFilter.isSet() || f.tenant != "" || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
+	return f.recordFilter.isSet() || f.errorFilter.isSet() || f.tenant != "" || len(f.codes) > 0 || f.isExhausted() != nil || f.isPostponed() != nil ||
+		!f.failedSince.Time.IsZero()
 }
 
 func (f *eventFilter) isExhausted() *bool {
@@ -60,6 +66,16 @@ func (f *eventFilter) isExhausted() *bool {
 		return f.byStatus.exhausted
 	}
 	return &f.exhausted
+}
+
+func (f *eventFilter) isPostponed() *bool {
+	if f.status == eventstate.Postponed {
+		return new(true)
+	}
+	if !f.postponedFlag.Changed {
+		return nil
+	}
+	return &f.postponed
 }
 
 // bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
@@ -72,7 +88,8 @@ func (f *eventFilter) bulkFilter(r *bulkRequest) *client.EventFilter {
 		Consumer: splitCommas(f.consumer), EventType: splitCommas(f.recordType), AggregateType: f.aggregateTypes.all,
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID,
 		CreatedFrom: t.createdFrom, CreatedTo: t.createdTo, WrittenFrom: t.writtenFrom, WrittenTo: t.writtenTo,
-		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
+		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), Planned: f.isPostponed(),
+		FailedFrom: f.failedSince.Time}
 }
 
 // query returns the filter as parameters of a list request.
@@ -82,7 +99,8 @@ func (f *eventFilter) query() client.ListEventsParams {
 		Consumer: splitCommas(f.consumer), EventType: splitCommas(f.recordType), AggregateType: f.aggregateTypes.all,
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID,
 		CreatedFrom: t.createdFrom, CreatedTo: t.createdTo, WrittenFrom: t.writtenFrom, WrittenTo: t.writtenTo,
-		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
+		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), Planned: f.isPostponed(),
+		FailedFrom: f.failedSince.Time}
 }
 
 // optionalList returns a list that holds value, or nil if value is empty.

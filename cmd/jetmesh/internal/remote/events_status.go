@@ -26,8 +26,29 @@ type statusFilter struct {
 	exhausted        *bool
 }
 
-// statusOfWord has the words of --status that stand for a whole status of the API.
-var statusOfWord = map[string]string{"in-flight": "dispatching", "in flight": "dispatching", "handled": "dispatched", "failing": "failed"}
+// statusOfWord has the words of --status that stand for another word.
+var statusOfWord = map[string]string{"in-flight": "dispatching", "in flight": "dispatching", "handled": "dispatched", "failing": "failed",
+	eventstate.Postponed: eventstate.Retrying} // the filter planned narrows it
+
+// waitsBehind has the words that pipes and JSON print for waiting events, with what those wait for.
+var waitsBehind = map[string]string{"blocked": "a retrying event", "held": "an exhausted event"}
+
+// checkStatus refuses a word of --status that is no state and no status. states are those that the command takes.
+func checkStatus(flag string, states []string) error {
+	words := splitCommas(flag)
+	for _, word := range words {
+		known := slices.Contains(eventstate.All, word) || statusOfWord[word] != "" || slices.Contains([]string{"pending", "dispatching", "dispatched", "failed"}, word)
+		switch {
+		case waitsBehind[word] != "":
+			return fmt.Errorf("--status has no %q: such events are waiting for %s. Use --status waiting, whose list says why each waits", word, waitsBehind[word])
+		case !known:
+			return fmt.Errorf("--status must be %s, not %q", joinWithOr(states), settings.Shorten(word))
+		case word == eventstate.Postponed && len(words) > 1:
+			return errors.New("--status cannot combine postponed with other states: use retrying, which includes postponed events")
+		}
+	}
+	return nil
+}
 
 // statusWords splits the value of --status, and replaces the words in statusOfWord.
 func statusWords(flag string) []string {
@@ -71,8 +92,8 @@ func filterByState(words []string) (f statusFilter, err error) {
 		case "failed":
 			f.states = append(f.states, eventstate.Retrying, eventstate.Exhausted)
 		default:
-			if !slices.Contains(eventstate.All, word) {
-				return f, fmt.Errorf("--status must be %s, not %q", joinWithOr(eventstate.All), settings.Shorten(word))
+			if err := checkStatus(word, eventstate.All); err != nil {
+				return f, err
 			}
 			f.states = append(f.states, word)
 		}
@@ -108,6 +129,15 @@ func waitingLeftOut(words []string) string {
 func (f *eventFilter) resolve(c *adminCall) (err error) {
 	f.knowsWritten = c.knowsStates
 	if err := c.checkTenant(f.tenant); err != nil {
+		return err
+	}
+	if err := checkStatus(f.status, f.states); err != nil {
+		return settings.NewUsageError(err)
+	}
+	if f.status == eventstate.Postponed && f.postponedFlag.Changed && !f.postponed {
+		return settings.NewUsageError(errors.New("--status postponed contradicts --postponed=false"))
+	}
+	if err := c.checkPostponed(f.isPostponed()); err != nil {
 		return err
 	}
 	words := statusWords(f.status)
@@ -169,6 +199,16 @@ func (c *adminCall) checkTenant(tenant string) error {
 	return nil
 }
 
+func (c *adminCall) checkPostponed(planned *bool) error {
+	if planned == nil {
+		return nil
+	}
+	if _, err := c.ListEvents(withoutLink(c.ctx), client.ListEventsParams{Planned: planned, Limit: 1}); isInvalid(err) {
+		return settings.NewUsageError(errors.New("only an admin server of 0.7 or newer can tell postponed events from failures: upgrade it"))
+	}
+	return nil
+}
+
 // hintContext is for a request that serves only a hint. It covers the same outboxes as the command.
 func (c *adminCall) hintContext() context.Context {
 	ctx := withoutLink(c.ctx)
@@ -187,7 +227,7 @@ func (f *eventFilter) count(c *adminCall, statuses ...client.EventStatus) client
 	counts, _ := c.CountEvents(c.hintContext(), client.CountEventsParams{Status: statuses, Tenant: q.Tenant, Consumer: q.Consumer, EventType: q.EventType, AggregateType: q.AggregateType,
 		AggregateId: q.AggregateId, IdempotencyKey: q.IdempotencyKey, TraceId: q.TraceId, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo,
 		WrittenFrom: q.WrittenFrom, WrittenTo: q.WrittenTo,
-		ErrorCode: q.ErrorCode, Fingerprint: q.Fingerprint, Variant: q.Variant, ErrorText: q.ErrorText, Exhausted: q.Exhausted, FailedFrom: q.FailedFrom})
+		ErrorCode: q.ErrorCode, Fingerprint: q.Fingerprint, Variant: q.Variant, ErrorText: q.ErrorText, Exhausted: q.Exhausted, Planned: q.Planned, FailedFrom: q.FailedFrom})
 	return counts
 }
 

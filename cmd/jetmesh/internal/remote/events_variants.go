@@ -59,8 +59,13 @@ func showVariants(t *operate.Table, groups []client.FailureGroup) {
 		rest := client.FailureVariant{Total: g.Total, Exhausted: g.Exhausted, Retryable: g.Retryable}
 		row := func(v client.FailureVariant) {
 			events := operate.Failing(v.Exhausted, v.Retryable)
-			if g.Status != "failed" {
-				events = operate.DualText{Terminal: quantity.Number(v.Total) + " " + string(g.Status)}
+			switch {
+			case g.Status != "failed":
+				events = operate.DualText{Terminal: quantity.Number(v.Total) + " " + stateWord(string(g.Status), false)}
+			case g.Planned == g.Total:
+				events = operate.DualText{Terminal: quantity.Number(v.Total) + " postponed"}
+			case g.Planned > 0: // variants do not count them
+				events.Terminal += " (" + quantity.Number(g.Planned) + " of the group postponed)"
 			}
 			if g.VariantCount < 2 {
 				v.Key = "" // the group is enough to select its events

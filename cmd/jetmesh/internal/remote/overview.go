@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -98,6 +99,9 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 			mark = "!"
 		}
 		text := cause.Text
+		if terminal {
+			text = causeInStates(&cause)
+		}
 		if cause.Outbox != "" && !strings.Contains(strings.ToLower(text), "outbox "+strings.ToLower(cause.Outbox)) {
 			text = "[" + cause.Outbox + "] " + text
 		}
@@ -119,6 +123,22 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 		fmt.Fprintf(&b, "\nOutbox %s has its own console: %s\n", operate.Printable(outbox.Name), operate.Printable(outbox.ConsoleUrl))
 	}
 	return b.String()
+}
+
+// waitingAggregates matches the end of a cause about blocked or held aggregates.
+var waitingAggregates = regexp.MustCompile(` (is|are) (?:blocked|held) in (.+)\.$`)
+
+// causeInStates words a cause with the states that lists show.
+func causeInStates(c *client.Cause) string {
+	switch c.ErrorCode {
+	case "aggregate_blocked":
+		return waitingAggregates.ReplaceAllString(c.Text, " $1 waiting in $2, behind a retrying event.")
+	case "aggregate_held":
+		return waitingAggregates.ReplaceAllString(c.Text, " $1 waiting in $2, behind an exhausted event.")
+	case "events_postponed":
+		return c.Text + " The oldest has waited " + elapsed(c.Since) + "."
+	}
+	return c.Text
 }
 
 // overviewStates returns a line for the events of the outboxes, and one for those that have no list. It leaves out a line

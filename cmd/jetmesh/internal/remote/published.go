@@ -78,19 +78,23 @@ func subscriberStates(e *client.PublishedEvent) operate.DualText {
 		state := stateWord(c.State, false)
 		shown = append(shown, state)
 		counts[state] += c.Count
-		tone = max(tone, operate.State(state, "").Tone)
 	}
 	if len(e.EventStates) > 0 { // only these tell which are running
 		maps.DeleteFunc(counts, func(state string, _ int) bool { return slices.Contains(eventstate.All, state) })
 	}
 	for _, c := range e.EventStates {
 		shown = append(shown, c.State)
-		counts[c.State] = c.Count
+		counts[c.State] = c.Count - c.Planned
+		if c.Planned > 0 {
+			shown = append(shown, eventstate.Postponed)
+			counts[eventstate.Postponed] = c.Planned
+		}
 	}
 	var terminal []string
 	for _, state := range distinct(shown) {
 		if counts[state] > 0 {
 			terminal = append(terminal, fmt.Sprint(counts[state], " ", state))
+			tone = max(tone, operate.State(state, "").Tone)
 		}
 	}
 	return operate.DualText{Terminal: cmp.Or(strings.Join(terminal, ", "), "no subscribers"), Piped: cmp.Or(strings.Join(piped, ", "), "no subscribers"), Tone: tone}

@@ -49,7 +49,7 @@ func statesOf(states *client.EventCounts, counts *client.Counts) *client.EventCo
 	if states != nil || counts == nil {
 		return states
 	}
-	return &client.EventCounts{Waiting: counts.Waiting, Retrying: counts.Retrying, Exhausted: counts.Exhausted, Skipped: counts.Skipped}
+	return &client.EventCounts{Waiting: counts.Waiting, Retrying: counts.Retrying, Planned: counts.Planned, Exhausted: counts.Exhausted, Skipped: counts.Skipped}
 }
 
 // countOf formats one of the counts, with a + if there may be more.
@@ -66,7 +66,10 @@ func statesText(c *client.EventCounts) string {
 	add := func(state string, n int) { parts = append(parts, countOf(c, state, n)+" "+state) }
 	add(eventstate.Waiting, c.Waiting)
 	add(eventstate.Running, c.Running)
-	add(eventstate.Retrying, c.Retrying)
+	if c.Planned > 0 {
+		add(eventstate.Postponed, c.Planned)
+	}
+	add(eventstate.Retrying, c.Retrying-c.Planned)
 	add(eventstate.Exhausted, c.Exhausted)
 	if c.Skipped > 0 || !slices.Contains(c.AtLeast, eventstate.Skipped) { // otherwise they were not counted
 		add(eventstate.Skipped, c.Skipped)
@@ -97,9 +100,11 @@ func runningText(r client.RunningHandler) string {
 	return text
 }
 
-// runningFor allows for a process whose clock is ahead.
-func runningFor(r client.RunningHandler) string {
-	return strings.TrimPrefix(operate.Age(r.Since), "in ")
+func runningFor(r client.RunningHandler) string { return elapsed(r.Since) }
+
+// elapsed allows for a clock that is ahead.
+func elapsed(since time.Time) string {
+	return strings.TrimPrefix(operate.Age(since), "in ")
 }
 
 // progressText says why an event waits, or since when and where it runs. It returns "" for other events.

@@ -141,6 +141,9 @@ func showTimeline(t *operate.Table, lines []traceLine, outboxes map[string]strin
 	seen := map[string]bool{"": true}
 	for _, l := range lines {
 		when, text := operate.PreciseTime(l.at), summaryInStates(l.summary)
+		if l.postponed {
+			text = postponedSummary(text)
+		}
 		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery's summary already names its endpoint
 			text = t.Subscription(l.subscription) + ": " + text
 		}

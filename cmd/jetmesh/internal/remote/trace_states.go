@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strings"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/eventstate"
@@ -26,6 +27,9 @@ func (c *adminCall) explainSteps(nodes []client.TraceNode) map[string]string {
 			asked++
 			at := c.statusOfStep(n)
 			notes[n.Id] = progressText(at.WaitReason, at.Running)
+			if at.WaitReason.Code == eventstate.Postponed { // the tree adds the reason
+				notes[n.Id] = "for " + elapsed(at.WaitReason.Since) + " so far:"
+			}
 			if at.EventState == client.EventRunning {
 				n.State = eventstate.Running
 			}
@@ -50,11 +54,19 @@ func (c *adminCall) statusOfStep(n *client.TraceNode) client.SubscriberStatus {
 	return client.SubscriberStatus{}
 }
 
+func stateOfStep(n *client.TraceNode) string {
+	if n.Planned && n.State == eventstate.Retrying {
+		return eventstate.Postponed
+	}
+	return n.State
+}
+
 // inStates returns the steps with the states that lists show. What else an older word has said goes into the notes.
 func inStates(nodes []client.TraceNode, notes map[string]string) []client.TraceNode {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {
 		n := &nodes[i]
+		n.State = stateOfStep(n)
 		switch n.State {
 		case passedOn:
 			n.State = eventstate.Handled
@@ -89,7 +101,18 @@ func onlyRuns(steps []client.TraceNode) (runs bool) {
 }
 
 // olderWaitingWord matches the places where a line of the timeline has an older word for waiting.
-var olderWaitingWord = regexp.MustCompile(`(^|^subscriber \S+: |^published: .*?[;,] \d+ )(?:pending|in flight|not copied)( at | after |,|$)`)
+var olderWaitingWord = regexp.MustCompile(`(^|^subscriber \S+: |^published: .*?[;,] \d+ )(?:pending|in flight|not copied|held)( at | after | behind |:|,|$)`)
+
+// retryingWord matches the places where a line about a published event counts or names its retrying subscribers.
+var retryingWord = regexp.MustCompile(`(^subscriber \S+: |^published: .*[;,] \d+ )retrying(,|$)`)
+
+// postponedSummary words a line whose events are postponed.
+func postponedSummary(summary string) string {
+	if strings.HasPrefix(summary, "next attempt") {
+		return "postponed; " + summary
+	}
+	return retryingWord.ReplaceAllString(summary, "${1}postponed${2}")
+}
 
 func summaryInStates(summary string) string {
 	for olderWaitingWord.MatchString(summary) { // a published event's line may have several

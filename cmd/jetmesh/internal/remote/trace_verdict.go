@@ -70,6 +70,9 @@ func recordsOf(trace *client.Trace) (records []tracedRecord) {
 		r := tracedRecord{name: cmp.Or(detail("eventType"), detail("commandType"), detail("name")), at: item.At, saga: item.Kind == "saga", flagged: flagged[id]}
 		state := cmp.Or(detail("state"), detail("status"), detail("outcome"), item.Status)
 		r.state = groupStateCell(state).Terminal
+		if item.Details["planned"] == true {
+			r.state = "postponed"
+		}
 		if r.saga {
 			r.state = sagaCell(state).Terminal
 		}
@@ -80,7 +83,7 @@ func recordsOf(trace *client.Trace) (records []tracedRecord) {
 }
 
 // unfinished are the states of records that are in trouble or go on.
-var unfinished = []string{"exhausted", "retrying", "failing", "dead", "waiting", "running", "undoing"}
+var unfinished = []string{"exhausted", "retrying", "failing", "dead", "waiting", "running", "undoing", "postponed"}
 
 // openSteps says what a handler's state means for its request, the most urgent first.
 var openSteps = []struct {
@@ -88,16 +91,18 @@ var openSteps = []struct {
 	tone        operate.Tone
 }{
 	{"exhausted", "stopped at", operate.Red},
-	{"held", "is held at", operate.Red},
+	{"held", "waits behind an exhausted event at", operate.Red},
 	{"retrying", "is retrying at", operate.Amber},
 	{"waiting", "waits for", operate.Plain},
 	{"running", "is running at", operate.Plain},
+	{"postponed", "is postponed at", operate.Plain},
 }
 
 // handlers returns the handlers in a state, with taps last.
 func (f findings) handlers(state string) []client.TraceNode {
 	var owners, taps []client.TraceNode
 	for _, n := range f.tree.Nodes {
+		n.State = stateOfStep(&n)
 		switch {
 		case n.Kind != client.TraceNodeHandler || n.State != state && stateWord(n.State, false) != state:
 		case n.Tap:
@@ -183,8 +188,9 @@ func (f findings) troubleOfOwner(step *client.TraceNode) (verdict, bool) {
 	if step.WaitedMs > 0 {
 		waits = "has waited " + operate.Brief(time.Duration(float64(step.WaitedMs)*float64(time.Millisecond)))
 	}
-	sentence := fmt.Sprintf("%s for %s, which %s %s", waits, handlerName(step), verb, strings.ReplaceAll(state, "-", " "))
-	return verdict{sentence, operate.Health(owner.Health).Tone}, true
+	health := operate.Health(owner.Health)
+	sentence := fmt.Sprintf("%s for %s, which %s %s", waits, handlerName(step), verb, strings.TrimPrefix(health.Terminal, "! "))
+	return verdict{sentence, health.Tone}, true
 }
 
 func (f findings) howItEnded() string {

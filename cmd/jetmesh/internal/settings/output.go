@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// OutputFormat is the value of the -o flag: table or json.
+// OutputFormat is the value of the -o flag: table, terminal or json.
 type OutputFormat string
 
 // Register adds -o to cmd, and sets cmd.PreRunE to validate it.
@@ -19,13 +19,13 @@ func (o *OutputFormat) Register(cmd *cobra.Command) {
 }
 
 func (o *OutputFormat) registerFlag(flags *pflag.FlagSet) {
-	flags.StringVarP((*string)(o), "output", "o", "table", "table or json")
+	flags.StringVarP((*string)(o), "output", "o", "table", "table, terminal (a terminal's words and columns, also in a pipe) or json")
 }
 
-// Check returns a usage error unless the format is table or json.
+// Check returns a usage error unless the format is known.
 func (o *OutputFormat) Check() error {
-	if *o != "table" && *o != "json" {
-		return NewUsageError(fmt.Errorf("-o must be table or json, not %q", string(*o)))
+	if *o != "table" && *o != "terminal" && *o != "json" {
+		return NewUsageError(fmt.Errorf("-o must be table, terminal or json, not %q", string(*o)))
 	}
 	return nil
 }
