@@ -36,6 +36,11 @@ export function isHeld(c: Cause): boolean {
   return c.code === 'events-waiting' && c.errorCode === 'aggregate_held';
 }
 
+/** Events that their handler has postponed. */
+export function arePostponed(c: Cause): boolean {
+  return c.code === 'events-waiting' && c.errorCode === 'events_postponed';
+}
+
 export function isStoppedService(c: Cause): boolean {
   return c.errorCode === 'service_stopped';
 }
@@ -53,6 +58,7 @@ export function runbookOf(c: Cause): string {
   if (isDoctors(c) && c.errorCode !== 'relay_behind') return root + 'docs/operating/runbook.md#' + (c.errorCode === 'process_failing' ? 'a-process-keeps-failing' : 'doctor-checks');
   if (c.errorCode === 'commands_overdue') return root + 'docs/operating/runbook.md#overdue-commands';
   if (c.errorCode === 'commands_failing') return root + 'docs/operating/runbook.md#failing-commands';
+  if (arePostponed(c)) return root + 'docs/guide/failures.md#wait-for-another-event';
   if (isHeld(c)) return root + 'docs/operating/runbook.md#held-events';
   return root + (isOverdue(c) ? 'docs/guide/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -70,7 +70,7 @@ function sumOf(parts: readonly Part[]): Preview {
   const all = parts.flatMap((p) => p.preview ?? []);
   const sum = (field: 'count' | 'total' | 'examined' | 'refusedCount') => all.reduce((n, p) => n + p[field], 0);
   return { count: sum('count'), total: sum('total'), examined: sum('examined'), refusedCount: sum('refusedCount'), refused: all.flatMap((p) => p.refused),
-    overtaken: all.reduce((n, p) => n + (p.overtaken ?? 0), 0) };
+    overtaken: all.reduce((n, p) => n + (p.overtaken ?? 0), 0), planned: all.reduce((n, p) => n + (p.planned ?? 0), 0) };
 }
 
 /** The outbox that a filter of dead letters names; '' if it covers all. */
@@ -114,6 +114,7 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
   const [perSecond, setPerSecond] = useState<number | undefined>(20);
   const [resetRetries, setReset] = useState(true);
   const [leaveOut, setLeaveOut] = useState(false);
+  const [onlyFailures, setOnlyFailures] = useState(false);
   const [reason, setReason] = useState('');
   const [typed, setTyped] = useState('');
   const [busy, setBusy] = useState(false);
@@ -129,10 +130,11 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
     const stop = new AbortController();
     const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [ofAll ? '' : chosenOutbox.peek()];
     const filter = noun === 'event' && !replays && 'filter' in choice ? choice.filter as Schemas['EventFilter'] : undefined;
+    const chosen = onlyFailures ? { filter: { ...filter, planned: false } } : choice;
     const partOf = async (outbox: string): Promise<Part> => {
       const progress = (left: number) => setUncopied((all) => ({ ...all, [outbox]: left }));
       const copies = filter?.state?.includes('waiting') ? await awaitCopies(path, outbox, filter, stop.signal, progress) : undefined;
-      const answer = await send(outbox, { ...choice, dryRun: true }, stop.signal) as Preview;
+      const answer = await send(outbox, { ...chosen, dryRun: true }, stop.signal) as Preview;
       // If the wait left nothing out, the preview may still warn of events that were published meanwhile.
       return { outbox, preview: copies?.warning ? { ...answer, warning: copies.warning } : answer };
     };
@@ -153,7 +155,7 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
     });
     return () => stop.abort();
     // eslint-disable-next-line react-hooks/exhaustive-deps -- one dialog previews one choice
-  }, [everywhere]);
+  }, [everywhere, onlyFailures]);
 
   // The fields come with the preview.
   useEffect(() => {
@@ -162,6 +164,8 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
 
   const n = preview?.count ?? 0;
   const overtaken = preview?.overtaken ?? 0;
+  const asksForPostponed = 'filter' in choice && 'planned' in choice.filter && choice.filter.planned;
+  const mixesPostponed = !!preview?.planned && !asksForPostponed;
   const leaveOutOvertaken = leaveOut && overtaken > 0;
   const taken = leaveOutOvertaken ? n - overtaken : n;
   const word = !replays ? `${verb.split(' ')[0] ?? verb} ${n}` : taken > typedFrom ? String(taken) : '';
@@ -221,6 +225,12 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
           <span>In all outboxes<small>Otherwise those of {list((outboxes.value ?? []).filter((o) => o !== shownOutbox.value).map((o) => o.name))} are left out.</small></span>
         </label>
       )}
+      {'filter' in choice && (mixesPostponed || onlyFailures) && (
+        <label class="opt"><input class="check" type="checkbox" checked={onlyFailures} disabled={busy} onChange={(e) => { setParts(undefined); setOnlyFailures(e.currentTarget.checked); }} />
+          <span>Leave out postponed events<small>Only events that have failed will be {past[verb]}.</small></span>
+        </label>
+      )}
+      {'ids' in choice && mixesPostponed && <p class="dim">To leave them out, cancel, and select events in the tab Retrying or Exhausted.</p>}
       {overtaken > 0 && (
         <label class="opt"><input class="check" type="checkbox" checked={leaveOut} disabled={busy} onChange={(e) => setLeaveOut(e.currentTarget.checked)} />
           <span>Leave out {count(overtaken, `overtaken ${noun}`)}<small>An ordered subscriber has handled a later event of the same aggregate, so a replay may overwrite newer state.</small></span>

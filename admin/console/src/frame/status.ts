@@ -37,7 +37,7 @@ export function away(): readonly Schemas['ServerState'][] {
 export function trouble(kinds: readonly Cause['kind'][]): { dead: number; failed: number } {
   const o = overview.value?.value;
   const sum = { dead: 0, failed: 0 };
-  if (kinds.includes('events') && o?.counts && !o.withheld?.includes('outbox:event:view')) return { dead: o.counts.all.exhausted, failed: o.counts.all.retrying };
+  if (kinds.includes('events') && o?.counts && !o.withheld?.includes('outbox:event:view')) return { dead: o.counts.all.exhausted, failed: o.counts.all.retrying - (o.counts.all.planned ?? 0) };
   if (kinds.includes('subscription') && o?.health) {
     const unattended = (all: readonly Cause[]) => all.filter((c) => c.code === 'subscription-unattended').length;
     const folded = unattended(o.causes) - unattended(o.problems ?? o.causes); // a stopped service counts once

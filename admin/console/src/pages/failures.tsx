@@ -6,6 +6,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { overview, trouble } from '../frame/status';
+import { postponedApart } from '../parts/counts';
 import { Takeaway } from '../parts/export';
 import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filters';
 import { Freshness } from '../parts/freshness';
@@ -18,12 +19,13 @@ import { endpointOf } from '../parts/subscriptions';
 import { link, place, refine } from '../router';
 import { count, number } from '../words';
 import { GroupPane } from './failures/group';
-import { chosenKey, counted, first, type Group, keyOf, matches, narrowing, queryOf, type Show, sorted, sorts, sum } from './failures/groups';
+import { chosenKey, counted, first, type Group, keyOf, matches, narrowing, onlyPostponed, queryOf, type Show, sorted, sorts, sum } from './failures/groups';
 import { GroupList } from './failures/list';
 import { listingsOf } from './failures/listings';
 import { useEndpointNames } from './webhooks/endpoints';
 
 type Answer = Schemas['FailureGroupList'];
+type Whole = Record<Exclude<Show, 'held'>, number>;
 
 const total = (a: Answer) => a.groups.reduce((n, g) => n + g.total, 0);
 
@@ -36,7 +38,7 @@ export function Failures(): JSX.Element {
     `groups ${consumer ?? ''} ${eventType ?? ''} ${errorText ?? ''}`,
     async (signal): Promise<Answer> => {
       const answer = await ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query: { consumer, eventType, errorText } }, signal }));
-      return { ...answer, groups: answer.groups.map((g) => ({ ...g, errorText })) };
+      return { ...answer, groups: answer.groups.map((g) => ({ ...g, errorText })).sort((a, b) => Number(onlyPostponed(a)) - Number(onlyPostponed(b))) };
     },
     { newer: (shown, fresh) => Math.max(total(fresh) - total(shown), 0) },
   );
@@ -92,8 +94,9 @@ function useChosen(all: readonly Group[], read: boolean): { chosen: Group | unde
 }
 
 /** An unfiltered list ends after 1,000 groups; the overview counts them all. */
-function wholeOf(answer: Answer | undefined): Schemas['Counts'] | undefined {
-  return answer?.more && !narrowing(place.value.query) ? overview.value?.value?.counts?.all : undefined;
+function wholeOf(answer: Answer | undefined): Whole | undefined {
+  const all = overview.value?.value?.counts?.all;
+  return all && answer?.more && !narrowing(place.value.query) ? postponedApart(all) : undefined;
 }
 
 function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer> }): JSX.Element {
@@ -101,11 +104,13 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   const consumer = query.get('handler') ?? query.get('consumer');
   const whole = wholeOf(live.value);
   const [dead, retrying, held] = [whole?.exhausted ?? sum(groups, 'exhausted'), whole?.retrying ?? sum(groups, 'retrying'), sum(groups, 'held')];
+  const postponed = whole?.postponed ?? sum(groups, 'postponed');
   const to = consumer ? ` in ${displayName(consumer)}` : '';
   const sentences = [
     dead > 0 && `${count(dead, 'event')}${to} ${dead === 1 ? 'is exhausted and needs' : 'are exhausted and need'} attention.`,
     retrying > 0 && `${dead > 0 ? `${number(retrying)} more` : count(retrying, 'event') + to} ${retrying === 1 ? 'is' : 'are'} retrying.`,
     held > 0 && `${count(held, 'event')} ${held === 1 ? 'is waiting' : 'are waiting'} for a disabled webhook endpoint.`,
+    postponed > 0 && `${count(postponed, 'event')} ${postponed === 1 ? 'is' : 'are'} postponed, which is no failure.`,
   ].filter(Boolean);
   return (
     <Head
@@ -117,9 +122,9 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   );
 }
 
-const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Waiting', 'pending']];
+const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Waiting', 'pending'], ['postponed', 'Postponed', 'pending']];
 
-function Choose({ groups, whole }: { groups: readonly Group[]; whole: Schemas['Counts'] | undefined }): JSX.Element {
+function Choose({ groups, whole }: { groups: readonly Group[]; whole: Whole | undefined }): JSX.Element {
   const query = place.value.query;
   const others = new URLSearchParams(query);
   others.delete('show');
@@ -132,7 +137,7 @@ function Choose({ groups, whole }: { groups: readonly Group[]; whole: Schemas['C
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', values: values((g) => g.errorCode) },
   ];
-  const shown = segments.filter(([show]) => show !== 'held' || query.get('show') === 'held' || groups.some((g) => counted.held(g) > 0));
+  const shown = segments.filter(([show]) => !['held', 'postponed'].includes(show) || query.get('show') === show || groups.some((g) => counted[show](g) > 0));
   return (
     <Filters
       filters={filters}

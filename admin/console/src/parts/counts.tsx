@@ -11,7 +11,7 @@ type States = Schemas['EventCounts'];
 
 const counted = ['waiting', 'running', 'retrying', 'exhausted', 'skipped'] as const;
 
-type State = (typeof counted)[number];
+type State = (typeof counted)[number] | 'postponed';
 
 /** Events by state, and the lists that have exactly these events. */
 export interface Counts extends Record<State | 'withoutCopy', number> {
@@ -19,7 +19,13 @@ export interface Counts extends Record<State | 'withoutCopy', number> {
   listOf?: (state: State) => string | undefined;
 }
 
-export const noCounts: Counts = { waiting: 0, running: 0, retrying: 0, exhausted: 0, skipped: 0, withoutCopy: 0 };
+export const noCounts: Counts = { waiting: 0, running: 0, postponed: 0, retrying: 0, exhausted: 0, skipped: 0, withoutCopy: 0 };
+
+/** The API counts postponed events as retrying. They have not failed, so pages show them apart. */
+export function postponedApart<T extends { retrying: number; planned?: number }>(counts: T): T & { postponed: number } {
+  const postponed = counts.planned ?? 0;
+  return { ...counts, retrying: counts.retrying - postponed, postponed };
+}
 
 /** The most values that the API takes for one filter. */
 const mostConsumers = 100;
@@ -32,27 +38,27 @@ export function eventsLink(filters: Query): string {
 /** Counts of the events of some consumers, or of all. */
 export function listed(states: States, consumer?: readonly string[]): Counts {
   const possible = may('outbox:event:view') && (consumer?.length ?? 0) <= mostConsumers;
-  return { ...states, listOf: (state) => (possible ? eventsLink({ state, consumer }) : undefined) };
+  return { ...postponedApart(states), listOf: (state) => (possible ? eventsLink({ state, consumer }) : undefined) };
 }
 
 /** Counts of events that have no rows. Failures lists those that failed at one subscription. */
 export function unlisted(counts: Schemas['Counts'] | States | undefined, handler?: string): Counts {
   const listOf = (show: State) => (handler && show !== 'waiting' && show !== 'running' ? link('failures', { handler, show }) : undefined);
-  return { ...noCounts, ...counts, listOf };
+  return { ...noCounts, ...(counts && postponedApart(counts)), listOf };
 }
 
 export function countsOf({ name, consumers, states, counts }: Schemas['Subscription']): Counts {
   if (!states?.listed) return unlisted(states ?? counts, name);
   if (!states.atLeast?.includes('scheduled')) return listed(states, consumers);
   // Only an outbox that did not answer marks a state that was never counted. NATS still knows most of its events.
-  const most = (state: Exclude<State, 'running'>) => Math.max(states[state], counts?.[state] ?? 0);
+  const most = (state: Exclude<State, 'running' | 'postponed'>) => Math.max(states[state], counts?.[state] ?? 0);
   return unlisted({ ...states, atLeast: [], waiting: most('waiting'), retrying: most('retrying'), exhausted: most('exhausted'), skipped: most('skipped') }, name);
 }
 
 /** The sum has no lists. */
 export function sumOf(all: readonly Counts[]): Counts {
   const sum = { ...noCounts, atLeast: all.flatMap((c) => c.atLeast ?? []) };
-  for (const c of all) for (const state of [...counted, 'withoutCopy'] as const) sum[state] += c[state];
+  for (const c of all) for (const state of [...counted, 'postponed', 'withoutCopy'] as const) sum[state] += c[state];
   return sum;
 }
 
@@ -74,10 +80,14 @@ export function CountWords({ of, states, quiet = false }: { of: Counts; states: 
   return <>{states.filter((state) => of[state] > 0).map((state, i) => <Fragment key={state}>{i > 0 && ', '}<Count of={of} state={state} word="always" quiet={quiet} /></Fragment>)}</>;
 }
 
-/** Stands below a count of waiting events, which lacks these. */
-export function NotCopied({ of }: { of: Counts }): JSX.Element | null {
-  if (of.withoutCopy === 0) return null;
-  return <small class="beside faint" title="Published events that wait too. The relay has yet to copy them for their subscriber."> and {figure(of, 'withoutCopy')} not copied</small>;
+/** Stands below a count of waiting events, which lacks those that are not copied yet, or postponed. */
+export function NotCopied({ of }: { of: Counts }): JSX.Element {
+  return (
+    <>
+      {of.withoutCopy > 0 && <small class="beside faint" title="Published events that wait too. The relay has yet to copy them for their subscriber."> and {figure(of, 'withoutCopy')} not copied</small>}
+      {of.postponed > 0 && <small class="beside faint" title="Their handler has asked to run them later. They have not failed."> and <Count of={of} state="postponed" word="always" /></small>}
+    </>
+  );
 }
 
 /** "14 exhausted, 2 retrying"; empty if nothing is failing. */

@@ -30,7 +30,7 @@ const exportable = new Set<Listing['path']>(['events', 'failure-groups', 'dead-l
 /** Flags that are not the parameter's name in kebab case. */
 const flags: Record<string, string> = {
   state: 'status', eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', writtenFrom: 'since', writtenTo: 'until',
-  failedFrom: 'failed-since', fingerprint: 'group', from: 'since', to: 'until', source: 'outbox',
+  failedFrom: 'failed-since', fingerprint: 'group', planned: 'postponed', from: 'since', to: 'until', source: 'outbox',
 };
 
 /** These flags take their values with commas; the others are repeated. */
@@ -48,7 +48,7 @@ function commandOf({ path, filters }: Listing, ...more: string[]): string {
   const words = Object.entries(filters).flatMap(([name, value]) => {
     const flag = '--' + (flags[name] ?? name.replace(/[A-Z]/g, (c) => '-' + c.toLowerCase()));
     const values = valuesOf(value);
-    return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' ? '=' : ' '}${quoted(v)}`);
+    return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' || name === 'planned' ? '=' : ' '}${quoted(v)}`);
   });
   if (chosenOutbox.value && !filters['source']) words.push('--outbox', quoted(chosenOutbox.value));
   return ['jetmesh', commands[path], ...words, ...more, '--admin-url', quoted(me.value?.consoleUrl ?? location.origin + root.slice(0, -1))].join(' ');

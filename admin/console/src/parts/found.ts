@@ -26,7 +26,7 @@ export interface Found {
 }
 
 const looks: Record<string, [Shape, number]> = {
-  exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['pending', 1],
+  exhausted: ['dead', 0], retrying: ['failed', 0], postponed: ['pending', 1], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['pending', 1],
   failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['pending', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], compensated: ['skipped', 2],
 };
 
@@ -41,7 +41,8 @@ export function recordsOf(trace: Trace): Found[] {
       const value = i.details?.[name];
       return typeof value === 'string' ? value : '';
     };
-    const status = said('state') || said('status') || said('outcome') || (i.status ?? '');
+    const postponed = i.details?.['planned'] === true;
+    const status = postponed ? 'postponed' : said('state') || said('status') || said('outcome') || (i.status ?? '');
     const [shape, rank] = looks[status] ?? ['done', 2];
     const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? `${said('aggregateType')} ${said('aggregateId')}`;
     const outbox = said('outbox') || undefined;
@@ -50,7 +51,7 @@ export function recordsOf(trace: Trace): Found[] {
       continue;
     }
     if (i.details?.['published']) {
-      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${inStateWords(said('subscribers'))}`, status: status === 'taps only' ? 'delivered' : stateWord(status), shape, at: i.at, rank, publishedId: '' });
+      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${inStateWords(postponed ? said('subscribers').replace('retrying', status) : said('subscribers'))}`, status: status === 'taps only' ? 'delivered' : stateWord(status), shape, at: i.at, rank, publishedId: '' });
       continue;
     }
     found.push({

@@ -12,10 +12,11 @@ interface Settling {
   unowned?: boolean;
   /** Commands have none, nor have the events of a server before 0.6. */
   state?: string;
+  waitReason?: { code: string } | undefined;
 }
 
 const shapes: Record<string, Shape> = {
-  scheduled: 'pending', waiting: 'pending', running: 'running', retrying: 'failed', exhausted: 'dead', handled: 'done', purged: 'done', 'taps only': 'done',
+  scheduled: 'pending', waiting: 'pending', postponed: 'pending', running: 'running', retrying: 'failed', exhausted: 'dead', handled: 'done', purged: 'done', 'taps only': 'done',
 };
 
 export function shapeOfState(state: string): Shape {
@@ -27,12 +28,18 @@ export function exhausted(record: Settling): boolean {
   return record.status === 'failed' && !record.nextRetryAt;
 }
 
+/** Its handler has asked to run it later. The API calls it retrying, although it has not failed. */
+export function isPostponed(record: Pick<Settling, 'waitReason'>): boolean {
+  return record.waitReason?.code === 'postponed';
+}
+
 export function shapeOf(record: Settling): Shape {
   return shapeOfState(wordOf(record));
 }
 
 export function wordOf(record: Settling): string {
   if (record.unowned) return 'taps only';
+  if (isPostponed(record)) return 'postponed';
   if (record.state) return record.state;
   if (record.status !== 'failed') return stateWord(record.status);
   return exhausted(record) ? 'exhausted' : 'retrying';

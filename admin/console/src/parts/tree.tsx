@@ -23,7 +23,7 @@ export type Steps = Omit<Schemas['TraceTree'], 'nodes'> & { nodes: Step[] };
 const mostAtFirst = 40, mostIndents = 12, mostExplained = 5;
 
 const startOf = (step: Step) => Date.parse(step.at ?? '');
-const isOpen = (step: Step) => ['waiting', 'running', 'retrying'].includes(stateWord(step.state ?? ''));
+const isOpen = (step: Step) => ['waiting', 'running', 'retrying', 'postponed'].includes(stateWord(step.state ?? ''));
 
 /** Reads the tree of an id from all outboxes. Without an id it is empty. */
 export function useTree(id: string, traceId?: string): Live<Steps> {
@@ -31,7 +31,7 @@ export function useTree(id: string, traceId?: string): Live<Steps> {
     if (!id) return { id, nodes: [] };
     if (!traceId && several.peek()) spend(); // the server asks the outboxes a second time, for the traces that it found
     const tree = await ask(api.GET('/api/v1/admin/outbox/trace/{id}/tree', { params: { path: { id }, query: traceId ? { traceId: [traceId] } : {} }, signal, ...everywhere() }));
-    return { ...tree, nodes: await explained(tree.nodes, signal) };
+    return { ...tree, nodes: await explained(tree.nodes.map((n) => (n.planned ? { ...n, state: 'postponed' } : n)), signal) };
   }, { every: pace, final: (e) => e.status === 404 });
 }
 
@@ -157,6 +157,7 @@ function noteOf(step: Step): string {
   if (step.kind === 'missing') return 'It was purged, or belongs to another trace or outbox.';
   if (step.notBefore) return `Due in ${span(Date.parse(step.notBefore) - now.value)}`;
   if (step.state === 'not copied') return 'The relay has yet to make its copy.';
+  if (step.state === 'postponed') return gist(step.error ?? step.errorCode);
   if (!step.failures) return '';
   return step.errorCode ? `${count(step.failures, 'failed attempt')}: ${gist(step.error ?? step.errorCode)}` : `After ${count(step.failures, 'failed attempt')}`;
 }

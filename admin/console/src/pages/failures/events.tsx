@@ -8,7 +8,7 @@ import { shapeOf, tries, wordOf } from '../../parts/status';
 import { Ago } from '../../parts/when';
 import { link } from '../../router';
 import { capital, number } from '../../words';
-import { eventsOf, type Group, keyOf } from './groups';
+import { eventsOf, type Group, keyOf, onlyPostponed } from './groups';
 
 const most = 6;
 
@@ -22,7 +22,7 @@ export function GroupEvents({ group: g }: { group: Group }): JSX.Element {
     <Part live={live} what="the events" rows={3}>{({ items }) => items.length > 0 && (
       <div>
         <table class="table table-fixed" aria-label="Latest events">
-          <thead><tr><th class="w-icon"><span class="vh">Status</span></th><th class="clip">{capital(g.aggregateType) || 'Event'}</th><th class="w-con">{status === 'failed' ? 'Last failure' : 'Skipped'}</th><th class="num w-n">Attempts</th></tr></thead>
+          <thead><tr><th class="w-icon"><span class="vh">Status</span></th><th class="clip">{capital(g.aggregateType) || 'Event'}</th><th class="w-con">{onlyPostponed(g) ? 'Last run' : status === 'failed' ? 'Last failure' : 'Skipped'}</th><th class="num w-n">Attempts</th></tr></thead>
           <tbody>
             {items.map((e) => (
               <tr key={e.id}>

@@ -4,6 +4,7 @@ import { api, ask, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
 import { Pane } from '../../parts/beside';
 import { copy } from '../../parts/copy';
+import { Bar } from '../../parts/states';
 import { At } from '../../parts/when';
 import { useKeys } from '../../keys';
 import { link, place } from '../../router';
@@ -12,7 +13,7 @@ import { now, second, span } from '../../time';
 import { count, number, stateWord } from '../../words';
 import { ErrorText } from './error-text';
 import { GroupEvents } from './events';
-import { eventsOf, type Group, isMixed, keyOf, narrowing, queryOf } from './groups';
+import { counted, eventsOf, type Group, isMixed, keyOf, narrowing, onlyPostponed, queryOf } from './groups';
 import { type Endpoints, isDeleted, receiver } from './names';
 import { OwnRemedies } from './own';
 import { TapRemedies } from './tap';
@@ -46,12 +47,22 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
   const book = runbook(g);
   return (
     <>
-      {isMixed(g)
+      {isMixed(g) && !onlyPostponed(g)
         ? <Variants group={g} to={receiver(g, endpoints)} replayable={!isDeleted(g, endpoints)} again={again} />
         : <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
-      {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} /> : <OwnRemedies group={g} again={again} />}
+      {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} />
+        : onlyPostponed(g) ? <NoRemedy group={g} /> : <OwnRemedies group={g} again={again} />}
       {book && <p><a class="link" href={book} target="_blank" rel="noreferrer">Runbook for {g.eventType}</a></p>}
       {!g.subscription && <GroupEvents group={g} />}
+    </>
+  );
+}
+
+function NoRemedy({ group: g }: { group: Group }): JSX.Element {
+  return (
+    <>
+      <Bar kind="is-info" shape="pending">This is no failure. The handler has asked to run these events later, and no attempt is used up.</Bar>
+      <div class="btns"><a class="btn" href={eventsOf(g)}>View events</a></div>
     </>
   );
 }
@@ -78,20 +89,25 @@ function Sentence({ group: g }: { group: Group }): JSX.Element {
   const listed = (n: number, more?: Record<string, boolean>): ComponentChildren => (g.subscription ? number(n) : <a href={eventsOf(g, more)}>{number(n)}</a>);
   const are = (n: number) => (n === 1 ? 'is' : 'are');
   if (g.status === 'skipped') return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped after this error, first seen at <At at={g.firstSeenAt} />. {g.total === 1 ? 'It' : 'They'} can still be replayed.</>;
-  const retried = g.retryable > 0 && <>{g.retryable === g.total ? (g.total === 1 ? 'it' : 'all') : listed(g.retryable, { exhausted: false })} {are(g.retryable)} retrying<Next at={g.nextRetryAt} /></>;
+  if (onlyPostponed(g)) return <>{listed(g.total)} {g.total === 1 ? 'event' : 'events'} postponed since <At at={g.firstSeenAt} /><Next at={g.nextRetryAt} what="delivery" />.</>;
+  const [retrying, planned] = [counted.retrying(g), counted.postponed(g)];
+  const inOutbox = g.postponed - planned;
+  const ofState = (state: string, n: number) => <a href={eventsOf(g, { status: undefined, state })}>{number(n)}</a>;
+  const retried = retrying > 0 && <>{retrying === g.total ? (g.total === 1 ? 'it' : 'all') : planned > 0 ? ofState('retrying', retrying) : listed(retrying, { exhausted: false })} {are(retrying)} retrying<Next at={g.nextRetryAt} /></>;
   const dead = g.exhausted > 0 && <>{g.exhausted === g.total ? (g.total === 1 ? 'it' : 'all') : listed(g.exhausted, { exhausted: true })} {are(g.exhausted)} exhausted</>;
   return (
     <>
-      {listed(g.total)} {g.total === 1 ? 'event' : 'events'} failing since <At at={g.firstSeenAt} />{(retried || dead) && ': '}{retried}{retried && dead && '; '}{dead}.
-      {g.postponed > 0 && <> {number(g.postponed)} {g.postponed === 1 ? 'is waiting' : 'are waiting'} {g.subscription ? 'without using up attempts, because the endpoint is not accepting events' : 'in the outbox for the next delivery'}.</>}
+      {planned > 0 ? number(g.total - planned) : listed(g.total)} {g.total - planned === 1 ? 'event' : 'events'} failing since <At at={g.firstSeenAt} />{(retried || dead) && ': '}{retried}{retried && dead && '; '}{dead}.
+      {planned > 0 && <> {ofState('postponed', planned)} more {are(planned)} postponed with the same text.</>}
+      {inOutbox > 0 && <> {number(inOutbox)} {inOutbox === 1 ? 'is waiting' : 'are waiting'} {g.subscription ? 'without using up attempts, because the endpoint is not accepting events' : 'in the outbox for the next delivery'}.</>}
     </>
   );
 }
 
-function Next({ at }: { at: string | undefined }): JSX.Element | null {
+function Next({ at, what = 'attempt' }: { at: string | undefined; what?: string }): JSX.Element | null {
   if (!at) return null;
   const wait = Date.parse(at) - now.value;
-  return <>, next attempt {wait < second ? 'now' : `in ${span(wait)}`}</>;
+  return <>, next {what} {wait < second ? 'now' : `in ${span(wait)}`}</>;
 }
 
 /** Its events were replayed, handled or skipped since the address was made, unless a filter hides them. */

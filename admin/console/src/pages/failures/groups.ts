@@ -16,6 +16,11 @@ export function isMixed(g: Group): boolean {
   return (g.variantCount ?? 0) > 1;
 }
 
+/** None of its events has failed: their handler has asked to run them later. */
+export function onlyPostponed(g: Group): boolean {
+  return !!g.planned && g.planned === g.total;
+}
+
 export function variantOf(g: Group, { key, ...counts }: Schemas['FailureVariant']): Group {
   return { ...g, sampleError: undefined, ...counts, variant: key, variantCount: 1 };
 }
@@ -61,14 +66,15 @@ export function filterOf(g: Group): GroupFilter {
 }
 
 /** What the segments show. */
-export type Show = 'exhausted' | 'retrying' | 'skipped' | 'held';
+export type Show = 'exhausted' | 'retrying' | 'skipped' | 'held' | 'postponed';
 
 export const sorts = { worst: 'Most severe', latest: 'Last seen', most: 'Most events', newest: 'First seen' } as const;
 
 /** How many of a group a segment counts. */
 export const counted: Record<Show, (g: Group) => number> = {
   exhausted: (g) => g.exhausted,
-  retrying: (g) => (g.status === 'failed' ? g.retryable : 0),
+  retrying: (g) => (g.status === 'failed' ? g.retryable - (g.planned ?? 0) : 0),
+  postponed: (g) => g.planned ?? 0,
   skipped: (g) => (g.status === 'skipped' ? g.total : 0),
   held: (g) => (g.status === 'held' ? g.total : 0),
 };
@@ -126,7 +132,7 @@ export function sorted(groups: readonly Group[], by: string | null): readonly Gr
 /** The one that opens by itself: the largest failing one of what a link asked for, else the worst. */
 export function first(groups: readonly Group[], query: URLSearchParams): Group | undefined {
   if (!query.has('consumer') && !query.has('eventType')) return groups[0];
-  const size = (g: Group) => (g.status === 'failed' ? g.total + 1e9 : g.total);
+  const size = (g: Group) => (g.status === 'failed' && !onlyPostponed(g) ? g.total + 1e9 : g.total);
   return groups.reduce<Group | undefined>((best, g) => (!best || size(g) > size(best) ? g : best), undefined);
 }
 

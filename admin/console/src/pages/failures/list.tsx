@@ -8,7 +8,7 @@ import { link, place } from '../../router';
 import { hour, now } from '../../time';
 import { number, stateWord } from '../../words';
 import { SampleError } from './error-text';
-import { type Group, isMixed, keyOf, mixOf, originOf, queryOf } from './groups';
+import { type Group, isMixed, keyOf, mixOf, onlyPostponed, originOf, queryOf } from './groups';
 import { type Endpoints, receiver } from './names';
 
 const page = 100;
@@ -42,6 +42,7 @@ function useStill(groups: readonly Group[], touched: boolean): readonly Group[] 
 }
 
 function shapeOfGroup(g: Group): Shape {
+  if (onlyPostponed(g)) return 'pending';
   return g.exhausted > 0 ? 'dead' : g.status === 'failed' ? 'failed' : 'skipped';
 }
 
@@ -49,7 +50,7 @@ function Row({ group: g, to, href, current }: { group: Group; to: string; href: 
   const shape = shapeOfGroup(g);
   return (
     <a class="group group-plain" href={href} aria-current={current || undefined}>
-      <Sign shape={shape} label={shape === 'dead' ? 'exhausted' : g.status === 'failed' ? 'retrying' : stateWord(g.status)} />
+      <Sign shape={shape} label={shape === 'dead' ? 'exhausted' : shape === 'pending' ? 'postponed' : g.status === 'failed' ? 'retrying' : stateWord(g.status)} />
       <span class="clip">
         <b>{g.eventType || 'All events'}</b> <span class="faint">in {to}{originOf(g)}</span>
         <span class="dim clip why"><SampleError group={g} /></span>
@@ -68,6 +69,8 @@ export function Until({ at }: { at: string }): JSX.Element {
 
 function stateOf(g: Group): string {
   if (g.status !== 'failed') return stateWord(g.status);
+  if (onlyPostponed(g)) return 'postponed';
+  if (g.planned && g.exhausted === 0) return `${number(g.retryable - g.planned)} retrying`;
   if (g.exhausted === g.total) return g.total > 1 ? 'all exhausted' : 'exhausted';
   return g.exhausted > 0 ? `${number(g.exhausted)} exhausted` : g.total > 1 ? 'all retrying' : 'retrying';
 }

@@ -9,7 +9,7 @@ export function listingsOf(query: URLSearchParams): [Listing, ...Listing[]] {
     return set.length > 0 ? `This list is not filtered by ${list(set)}.` : '';
   };
   const filters = { consumer: get('consumer'), eventType: get('eventType'), errorText: get('errorText') };
-  const state = { exhausted: { exhausted: true }, retrying: { exhausted: false }, skipped: { status: 'skipped' } }[get('show') ?? ''] ?? { status: ['failed', 'skipped'] };
+  const state = { exhausted: { exhausted: true }, retrying: { exhausted: false }, postponed: { planned: true }, skipped: { status: 'skipped' } }[get('show') ?? ''] ?? { status: ['failed', 'skipped'] };
   const events: Listing = {
     word: 'Events', path: 'events', filters: { ...filters, errorCode: get('errorCode'), ...state },
     note: 'Failures of taps and webhook endpoints are under Groups and Dead letters.', wider: ignoring({ handler: 'handler' }),

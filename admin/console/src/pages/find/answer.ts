@@ -33,6 +33,7 @@ const states: readonly [state: string, shape: Shape, verb: string, action: strin
   ['not copied', 'pending', 'waits for', 'View'],
   ['pending', 'pending', 'waits for', 'View'],
   ['in flight', 'pending', 'waits for', 'View'],
+  ['postponed', 'pending', 'is postponed at', 'View'],
 ];
 
 const mostLetters = 140;

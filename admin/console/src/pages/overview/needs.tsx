@@ -13,7 +13,7 @@ import { displayName } from '../../parts/names';
 import { OutboxTag } from '../../parts/outboxes';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link, root } from '../../router';
-import { isBlocked, isDoctors, isHeld, isOverdue, isRecurring, isStoppedService, runbookOf } from '../../runbook';
+import { arePostponed, isBlocked, isDoctors, isHeld, isOverdue, isRecurring, isStoppedService, runbookOf } from '../../runbook';
 import { may } from '../../session';
 import { clock, now, span } from '../../time';
 import { capital, count, gist } from '../../words';
@@ -58,6 +58,7 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
 
 export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
+  if (arePostponed(c)) return `${c.eventType ?? ''} is postponed in ${c.who}`;
   if (isRecurring(c)) return `Recurring event ${c.sampleId ?? ''} is ${c.errorCode?.replace('recurring_', '') ?? ''}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c) || isHeld(c)) return c.text.replace(/ (is|are) (blocked|held) in /, ' $1 waiting in ').replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
@@ -74,7 +75,7 @@ function Row({ need: c, first = false, subscriptions, again }: { need: Need; fir
   const noun = c.flowId ? 'flow' : { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
   return (
     <li class="need">
-      <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
+      {arePostponed(c) ? <Sign shape="pending" label="postponed" /> : <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />}
       <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' || c.remedy ? undefined : 'clip'} title={c.sampleError ?? c.error}>{c.remedy ? <Remedy text={c.remedy} /> : detail(c)}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{to ? <a class="link" href={to}>{count(n, noun)}</a> : count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
@@ -87,7 +88,7 @@ function Row({ need: c, first = false, subscriptions, again }: { need: Need; fir
 function countOf(c: Need, subscriptions: readonly Subscription[]): { n: number; to?: string | undefined } {
   const n = isRecurring(c) ? 0 : (c.count ?? 0);
   const unowned = c.code === 'events-waiting' && c.kind === 'events' && !c.errorCode && !c.subscription;
-  if (c.code === 'events-failing' || c.code === 'commands-exhausted' || unowned) return { n, to: pageOf(c) };
+  if (c.code === 'events-failing' || c.code === 'commands-exhausted' || unowned || arePostponed(c)) return { n, to: pageOf(c) };
   const ofBacklog = c.code === 'subscription-paused' || c.code === 'subscription-unattended' || (n > 0 && c.errorCode?.startsWith('subscription_') && stateOf(c) === 'waiting');
   const subs = ofBacklog ? subscriptions.filter((s) => (isStoppedService(c) ? s.service === c.service : s.name === c.subscription)) : [];
   if (subs.length === 0) return { n };
@@ -100,6 +101,7 @@ function countOf(c: Need, subscriptions: readonly Subscription[]): { n: number; 
 
 function detail(c: Need): string {
   if (isOverdue(c) || isRecurring(c)) return c.text;
+  if (arePostponed(c)) return gist(c.sampleError ?? c.error?.replaceAll('*', '…'));
   if (c.code === 'events-waiting' && c.kind === 'events' && c.error) return 'No events are lost while they wait.'; // the headline has the error
   if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
   if (isHeld(c)) return 'Later events of an aggregate wait until its exhausted event is replayed or skipped.';
@@ -113,6 +115,7 @@ function stateOf(c: Need): string {
   const { count: n = 0, exhausted = 0 } = c;
   if (c.errorCode === 'subscription_retrying' || c.errorCode === 'subscription_blocked') return 'retrying';
   if (isOverdue(c)) return 'overdue';
+  if (arePostponed(c)) return 'postponed';
   if (c.flowId && !c.needsPerson) return 'retrying';
   if (c.kind === 'saga') return n === 1 ? 'needs attention' : 'need attention';
   if (c.code !== 'events-failing' && c.code !== 'commands-exhausted') return 'waiting';
@@ -124,6 +127,7 @@ function pageOf(c: Cause): string {
   const outbox = other(c.outbox ?? c.source);
   if (isRecurring(c)) return link('scheduled', c.sampleId ?? '', { outbox, tab: 'recurring' });
   if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
+  if (arePostponed(c)) return link('events', { outbox, state: 'postponed', consumer: c.consumer, eventType: c.eventType });
   if (isHeld(c)) return link('events', c.sampleId ?? '', { outbox });
   if (c.flowId) return link('flows', c.flowId, { outbox, name: c.flowName, state: c.errorCode?.replace('flow_', '') });
   if (c.code === 'outbox-unanswered') return link({ outbox: c.outbox });

@@ -14,7 +14,7 @@ import { Payload } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
 import { Search, searched } from '../../parts/search';
 import { Part } from '../../parts/states';
-import { Mark, shapeOfState } from '../../parts/status';
+import { isPostponed, Mark, shapeOfState } from '../../parts/status';
 import { type Column, Table } from '../../parts/table';
 import { Tree } from '../../parts/tree';
 import { Ago, At } from '../../parts/when';
@@ -73,10 +73,12 @@ const reasons: Record<string, string> = {
 };
 
 function stateOf(s: Status): string {
+  if (isPostponed(s)) return 'postponed';
   return s.eventState === 'running' ? s.eventState : stateWord(s.state);
 }
 
 function detailsOf(s: Status): ComponentChildren {
+  if (isPostponed(s)) return s.errorMessage;
   if (s.eventState === 'running' || s.waitReason) return <><Why of={s} />{!s.copyId && ', not copied yet'}</>;
   if (s.consumer === topicsConsumer && s.state === 'taps only') return 'For webhook endpoints. Its copy shows their deliveries.';
   return reasons[s.state] ?? (s.state === 'handled' ? '' : s.errorMessage ?? s.errorCode);

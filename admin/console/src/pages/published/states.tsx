@@ -7,11 +7,11 @@ import { number, stateWord } from '../../words';
 
 export type Published = Schemas['PublishedEvent'];
 
-const byUrgency = ['exhausted', 'retrying', 'running', 'waiting'];
+const byUrgency = ['exhausted', 'retrying', 'running', 'waiting', 'postponed'];
 
 /** The subscribers by state, the most urgent first. Only eventStates knows which run, and only states has those without a copy. */
 function countsOf(e: Published): Published['states'] {
-  const open = e.eventStates ?? e.states;
+  const open = (e.eventStates ?? e.states).flatMap(({ state, count, planned = 0 }) => [{ state, count: count - planned }, { state: 'postponed', count: planned }]);
   const counted = byUrgency.map((state) => ({ state, count: open.reduce((n, s) => n + (stateWord(s.state) === state ? s.count : 0), 0) }));
   return [...counted.filter((s) => s.count > 0), ...e.states.filter((s) => !byUrgency.includes(stateWord(s.state)))];
 }

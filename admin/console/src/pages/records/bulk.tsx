@@ -40,7 +40,7 @@ export function Bulk({ kind, rows, filter, selection, after }: Props): JSX.Eleme
     const open = (choice: Choice, which?: string) => many({ kind: `${word} ${kind.noun}s` as ManyKind, choice, which, after: startOver, ...(!all && { check }) });
     const whole = asFilter(verb, filter);
     if (!all || whole) {
-      if (all && whole) open({ filter: whole }, 'matching the filters');
+      if (all && whole) open({ filter: { ...whole, ...(whole['planned'] && { planned: whole['planned'] === 'true' }) } }, 'matching the filters');
       else open({ ids: [...selection.ids] });
       return;
     }

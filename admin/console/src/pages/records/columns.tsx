@@ -4,7 +4,7 @@ import { Icon } from '../../parts/icon';
 import { Menu } from '../../parts/menu';
 import { narrow } from '../../parts/narrow';
 import { OutboxTag } from '../../parts/outboxes';
-import { Status, tries } from '../../parts/status';
+import { isPostponed, Status, tries } from '../../parts/status';
 import type { Column } from '../../parts/table';
 import { Ago } from '../../parts/when';
 import { Why } from '../../parts/why';
@@ -29,7 +29,7 @@ const choosable: readonly Choosable[] = [
 
 /** Events that have not ended have no use for attempts and durations, and their details need the room. */
 function usual(): readonly string[] {
-  return ['scheduled', 'waiting', 'running'].includes(chosenState()) ? ['error'] : ['tries', 'error', 'took'];
+  return ['scheduled', 'waiting', 'postponed', 'running'].includes(chosenState()) ? ['error'] : ['tries', 'error', 'took'];
 }
 
 export function pageOf(kind: Kind, r: Row): string {
@@ -72,6 +72,7 @@ export function ColumnsMenu(): JSX.Element {
 /** What is the matter with a record, in a line. */
 function matter(r: Row): ComponentChildren {
   if (r.state === 'scheduled') return `due in ${span(Date.parse(r.notBefore ?? '') - now.value)}`;
+  if (isPostponed(r)) return <span title={r.errorMessage}>for <Ago at={r.waitReason?.since ?? r.updatedAt} />{r.errorMessage && `: ${gist(r.errorMessage)}`}</span>;
   if (r.state === 'running' || r.waitReason) return <Why of={r} />;
   if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{gist(r.errorMessage || r.errorCode)}</span>;
   return r.heldBy && <Why of={{ ...r, waitReason: { code: 'earlier_event', text: '', eventId: r.heldBy } }} />; // from a server before 0.6

@@ -1,6 +1,6 @@
 import { api, ask, askRecord, inOutbox, type Schemas } from '../../api/client';
 import type { Message } from '../../api/payload';
-import { noCounts } from '../../parts/counts';
+import { noCounts, postponedApart } from '../../parts/counts';
 import { errorTextFilter, type Filter, tenantFilter, variantFilter } from '../../parts/filters';
 import type { Open } from '../../parts/why';
 import { stateWord } from '../../words';
@@ -126,8 +126,9 @@ export const events: Kind = {
   troubles: async (signal) => {
     const { counts, states } = await ask(api.GET('/api/v1/admin/outbox/overview', { signal }));
     const { all, outbox } = counts ?? { all: noCounts, outbox: noCounts };
-    const own = states ?? outbox;
-    return { exhausted: own.exhausted, retried: own.retrying, elsewhere: all.exhausted + all.retrying - outbox.exhausted - outbox.retrying };
+    const own = postponedApart(states ?? outbox);
+    const failing = (c: typeof all) => c.exhausted + postponedApart(c).retrying;
+    return { exhausted: own.exhausted, retried: own.retrying, elsewhere: failing(all) - failing(outbox) };
   },
 };
 

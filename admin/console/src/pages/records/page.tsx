@@ -15,7 +15,7 @@ import { Icon, type Shape } from '../../parts/icon';
 import { Payload } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
 import { Bar, Failed, Part } from '../../parts/states';
-import { shapeOf, wordOf } from '../../parts/status';
+import { isPostponed, shapeOf, wordOf } from '../../parts/status';
 import { useSubscriptions } from '../../parts/subscriptions';
 import { Tree } from '../../parts/tree';
 import { go, link } from '../../router';
@@ -146,7 +146,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
             <ActButton permission={`${kind.permission}:create`} not={noCopy} onClick={() => show(<Write kind={kind} like={r} />)}>Write a copy…</ActButton>
             {[...reasons].map((why) => <small key={why}>{why}</small>)}
           </section>
-          {(r.status === 'failed' || (r.status === 'skipped' && r.errorCode)) && <SimilarFailures kind={kind} of={r} />}
+          {((r.status === 'failed' && !isPostponed(r)) || (r.status === 'skipped' && r.errorCode)) && <SimilarFailures kind={kind} of={r} />}
           <Facts kind={kind} of={r} owner={owner} />
         </aside>
       </div>
@@ -157,7 +157,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
 function endOf(state: ReturnType<typeof stands>, r: Detail): string | undefined {
   if (state === 'waits') return 'No attempts are left.';
   const wait = r.status === 'failed' && r.nextRetryAt ? Date.parse(r.nextRetryAt) - now.value : 0;
-  return wait > 0 ? `Next attempt in ${span(wait)}` : undefined;
+  return wait > 0 ? `Next ${isPostponed(r) ? 'delivery' : 'attempt'} in ${span(wait)}` : undefined;
 }
 
 function permissionOf(kind: Kind, what: What): string {

@@ -2,11 +2,11 @@ import type { ComponentChildren } from 'preact';
 
 import type { Schemas } from '../../api/client';
 import { away } from '../../frame/status';
-import { exhausted } from '../../parts/status';
+import { exhausted, isPostponed } from '../../parts/status';
 import { runSentence, whySentence } from '../../parts/why';
 import { link } from '../../router';
 import { clock, now, second, span } from '../../time';
-import { capital, list } from '../../words';
+import { capital, gist, list } from '../../words';
 import { type Detail, type Kind, writtenAt } from './kind';
 import { tapName, waitsOf } from './moments';
 
@@ -50,6 +50,9 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
         const times = r.retryCount < 2 ? 'once' : `${r.retryCount} times, most recently`;
         const early = r.retryCount > 0 && r.retryCount < r.maxRetries && ', with a permanent error';
         return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. No attempts are left: replay or skip it.{paused} {r.running && runSentence(r.running)}</>;
+      }
+      if (isPostponed(r)) {
+        return <>{r.consumer} has postponed this event for {span(now.value - Date.parse(r.waitReason?.since ?? r.updatedAt))} so far{r.errorMessage && <>: <q>{gist(r.errorMessage)}</q></>}. This is no failure. {paused || `The next delivery is${comes(r)}.`}</>;
       }
       if (r.retryCount === 0) return <>{r.consumer} is not accepting events. {paused || `The next delivery is${comes(r)} and does not use up an attempt.`}</>;
       return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && ` (limit ${r.maxRetries})`}. {paused || `The next attempt is${comes(r)}.`}</>;

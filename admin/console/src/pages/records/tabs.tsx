@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 
 import { api, ask, inOutbox, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
-import { figure } from '../../parts/counts';
+import { figure, postponedApart } from '../../parts/counts';
 import { asked } from '../../parts/filters';
 import { Sign } from '../../parts/icon';
 import { Bar } from '../../parts/states';
@@ -14,7 +14,7 @@ import type { Kind, Query } from './kind';
 
 type Counts = Schemas['EventCounts'];
 
-const states = ['scheduled', 'waiting', 'running', 'retrying', 'exhausted', 'skipped', 'handled'] as const;
+const states = ['scheduled', 'waiting', 'postponed', 'running', 'retrying', 'exhausted', 'skipped', 'handled'] as const;
 
 /** A tab takes the place of these older filters. */
 const replaced = ['status', 'exhausted'];
@@ -48,6 +48,8 @@ const isOld = (counts: Live<Counts | null>) => counts.error?.status === 404;
 export function tabFilter(counts: Live<Counts | null>): Query {
   const state = chosenState();
   if (!state) return {};
+  if (state === 'postponed') return { state: 'retrying', planned: 'true' };
+  if (state === 'retrying' && counts.value?.planned) return { state, planned: 'false' }; // a server before 0.7 refuses the filter
   return (isOld(counts) ? before06[state] : undefined) ?? { state };
 }
 
@@ -61,7 +63,7 @@ export function forServer(filter: Query, counts: Live<Counts | null>): Query {
 /** The states of events, each with the length of its list. */
 export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
   const { query, all } = place.value;
-  const c = counts.value;
+  const c = counts.value && postponedApart(counts.value);
   const narrowed = replaced.some((name) => query.has(name)) || query.has('sort');
   const current = chosenState() || (query.get('exhausted') === 'true' ? 'exhausted' : narrowed ? undefined : '');
   const tab = (state: string, text: string | undefined, word: JSX.Element) => {
@@ -69,12 +71,13 @@ export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
     const to = link('events', { outbox: all ? '*' : undefined }, Object.fromEntries(kept.map((name) => [name, query.getAll(name)])), { state });
     return <a key={state} href={to} aria-current={state === current ? 'true' : undefined}>{word} <b>{text}</b></a>;
   };
+  const hasTab = (state: string) => (state === 'postponed' ? !!c?.postponed || current === state : !isOld(counts) || before06[state]);
   const due = states.filter((state) => state !== 'scheduled');
   const total = c ? number(due.reduce((n, state) => n + (c[state] ?? 0), 0)) + (due.some((state) => c.atLeast?.includes(state)) ? '+' : '') : undefined;
   return (
     <nav class="seg tabs" aria-label="State">
       {tab('', total, <span title="All events that are due. Scheduled events have only their own tab.">All</span>)}
-      {states.filter((state) => !isOld(counts) || before06[state]).map((state) => (
+      {states.filter(hasTab).map((state) => (
         tab(state, c ? figure(c, state) : undefined, <span class="st"><Sign shape={shapeOfState(state)} />{capital(state)}</span>)
       ))}
     </nav>
