@@ -143,7 +143,7 @@ func TestShellCompletesWords(t *testing.T) {
 		"events replay --status":     {"retrying", "exhausted", "skipped"},
 		"audit --outcome":            {"ok", "refused", "failed"},
 		"sagas ls --outcome":         {"running", "committed", "undoing", "undone", "dead"},
-		"events ls -o":               {"table", "json"},
+		"events ls -o":               {"table", "terminal", "json"},
 		"events ls --consumer":       nil, // nobody can be asked
 		"dead replay --subscription": nil,
 	} {
