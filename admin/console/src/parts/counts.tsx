@@ -85,7 +85,7 @@ export function NotCopied({ of }: { of: Counts }): JSX.Element {
   return (
     <>
       {of.withoutCopy > 0 && <small class="beside faint" title="Published events that wait too. The relay has yet to copy them for their subscriber."> and {figure(of, 'withoutCopy')} not copied</small>}
-      {of.postponed > 0 && <small class="beside faint" title="Their handler has asked to run them later. They have not failed."> and <Count of={of} state="postponed" word="always" /></small>}
+      {of.postponed > 0 && <small class="beside faint" title="Their handler has asked to run them later. They have not failed."> and <a class="link" href={of.listOf?.('postponed')}>{number(of.postponed)} postponed</a></small>}
     </>
   );
 }
