@@ -78,7 +78,7 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 		"events skip ..":                                                          "is not an id",
 		"events ls --limit 201":                                                   "--limit must be between 1 and 200",
 		"events ls --since yesterday":                                             "--since",
-		"events ls -o yaml":                                                       "-o must be table or json",
+		"events ls -o yaml":                                                       "-o must be table, terminal or json",
 		"events ls --admin-url 127.0.0.1:1":                                       "--admin-url must look like",
 		"events ls --admin-timeout -1s":                                           "--admin-timeout must not be negative",
 		"events ls --token s3cret --token-file " + empty:                          "are both set",
@@ -143,7 +143,7 @@ func TestShellCompletesWords(t *testing.T) {
 		"events replay --status":     {"retrying", "exhausted", "skipped"},
 		"audit --outcome":            {"ok", "refused", "failed"},
 		"sagas ls --outcome":         {"running", "committed", "undoing", "undone", "dead"},
-		"events ls -o":               {"table", "json"},
+		"events ls -o":               {"table", "terminal", "json"},
 		"events ls --consumer":       nil, // nobody can be asked
 		"dead replay --subscription": nil,
 	} {
