@@ -78,6 +78,12 @@ func TestSlotsThatAllHangGetANoticeWithinAMinute(t *testing.T) {
 			t.Errorf("want a notice for each that advises to cancel, got %+v", causes)
 		}
 		o.expectNobodyCalled()
+
+		for _, run := range look[client.Subscription](o, "/subscriptions/plain").Running {
+			o.cancel(run.EventId, "cancel")
+		}
+		time.Sleep(70 * time.Second)
+		o.expectHealth("plain", "stalled notice")
 	})
 }
 

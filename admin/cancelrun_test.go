@@ -5,6 +5,7 @@ package admin_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -63,6 +64,9 @@ func TestCancelledRunCostsNoAttemptAndKeepsItsOrder(t *testing.T) {
 				handle := func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 					if runs.start(d.ID) {
 						<-ctx.Done()
+						if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {
+							t.Errorf("an HTTP call would return %v, which is no cancellation", cause)
+						}
 						return mesh.Permanent(ctx.Err())
 					}
 					return nil

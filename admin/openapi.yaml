@@ -2998,6 +2998,7 @@ components:
           description: >-
             no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
             queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer;
+            postponed_in_order: an ordered subscription has postponed it;
             postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
         text: {type: string, description: in a sentence or two}
         subscription: {type: string, description: the owner of its consumer}
@@ -3036,7 +3037,7 @@ components:
         code:
           type: string
           description: >-
-            stopped: the handler returned an error; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already;
+            stopped: the handler returned an error; failed: likewise, but the attempt counts; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already;
             unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
         text: {type: string, description: in a sentence or two}
     FailureOrigin:

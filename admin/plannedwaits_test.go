@@ -61,7 +61,7 @@ func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t 
 		sub.Concurrency = 2
 		sub.Timeout = 10 * time.Second
 		o.Handle(sub)
-		o.writeFor("shipping", "1", "2", "3", "1", "1")
+		ids := o.writeFor("shipping", "1", "2", "3", "1", "1")
 		for _, wait := range []time.Duration{140 * time.Second, 5 * time.Minute} {
 			time.Sleep(wait)
 			if h := look[client.Subscription](o, "/subscriptions/shipping").Health; h.State == "stalled" || h.State == "behind" {
@@ -71,6 +71,12 @@ func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t 
 			if got := o.stalledEvents(); len(got) > 0 {
 				t.Fatalf("doctor calls %v stalled", got)
 			}
+		}
+		if p := look[client.Subscription](o, "/subscriptions/shipping").Pace; p.Postponed != 3 || p.BehindPostponed != 2 || p.Trend != "" {
+			t.Errorf("want 3 postponed events with 2 behind them, and no backlog; got %+v", p)
+		}
+		if why := look[client.EventDetail](o, "/events/"+ids[0]).WaitReason; why.Code != "postponed_in_order" {
+			t.Errorf("the postponed event waits because: %+v", why)
 		}
 		throttled.Store(true)
 		o.writeFor("shipping", "blocked", "blocked", "blocked")

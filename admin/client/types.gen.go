@@ -1216,7 +1216,7 @@ type CancelAction struct {
 
 // CancelledRun defines model for CancelledRun.
 type CancelledRun struct {
-	// Code stopped: the handler returned an error; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already; unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
+	// Code stopped: the handler returned an error; failed: likewise, but the attempt counts; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already; unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
 	Code string `json:"code"`
 
 	// Run A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
@@ -4355,7 +4355,7 @@ type WaitReason struct {
 	// By of paused; absent unless the pause was set through this API
 	By string `json:"by,omitempty,omitzero"`
 
-	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
+	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed_in_order: an ordered subscription has postponed it; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
 	Code string `json:"code"`
 
 	// EventId of earlier_event; absent if that has just been settled

@@ -120,7 +120,7 @@ func isReported(c *verdict.Cause, o *findings, others map[string]surveyResult) b
 			case p.Text == "" || p.stale: // it only keeps an incident open
 				return false
 			case source == SourceRelayStalled:
-				return c.MeshWide || p.Key == o.Key
+				return p.Key == o.Key
 			case source == SourceSagaDead:
 				return strings.HasPrefix(p.Key, retriesPrefix)
 			case source == SourceDispatchFailed && p.Early: // retries may succeed

@@ -4,4 +4,5 @@ update {{schema}}.failure set planned = true where seq in (
     select f.seq from {{schema}}.failure f join {{schema}}.outbox o using (seq)
     where f.postponed and not f.skipped and not f.planned and o.retry_count = 0
         and f.error_code not in ('no_handler', 'handler_timeout', 'held') and not starts_with(f.error_code, 'webhook_')
+        and o.consumer !~ '^(flow-|jetmesh-commands$)' and o.error_message !~ 'the (run|database) of read model '
     for update of f skip locked);

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
@@ -73,7 +74,7 @@ func (r *Runner) postponeRouting(err error) error {
 	if r.cfg.Conn.IsConnected() {
 		r.logLimiter.Do(func() { logging.Retry(r.log, err).Msg("events cannot be copied to webhook queues, trying again") })
 	}
-	return mesh.Postpone(time.Second, err)
+	return mesh.Postpone(time.Second, sibling.Fault{Err: err})
 }
 
 // writtenAt returns when an event was written. It prefers the timestamp in a UUIDv7 id, because a writer may backdate

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 )
 
@@ -128,7 +129,7 @@ func sumStates[T any](all parts[T], statesOf func(*T) *client.EventCounts) *clie
 		if p.body != nil {
 			states = statesOf(p.body)
 		}
-		ops.AddStates(sum, states)
+		subview.AddStates(sum, states)
 	}
 	return sum
 }

@@ -99,6 +99,8 @@ func cancelText(run roster.Run, result roster.CancelResult, skipped bool) string
 		return "The handler has stopped. " + next
 	case roster.Succeeded:
 		return "The handler returned nil, so it has succeeded. " + done
+	case roster.Failed:
+		next = "The handler has stopped, but its attempt has failed: it was past its Timeout, or had committed its transaction."
 	case roster.EndedFirst:
 		next = "The run had ended already."
 	case roster.RunsOn:

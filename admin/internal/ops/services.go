@@ -80,18 +80,10 @@ func SumStates(service *client.Service) {
 	service.TapStates = &client.EventCounts{}
 	for _, sub := range service.Subscriptions {
 		if sub.Kind == mesh.KindOwner {
-			AddStates(service.States, sub.States)
+			subview.AddStates(service.States, sub.States)
 		} else {
 			subview.AddStates(service.TapStates, sub.States)
 		}
-	}
-}
-
-// AddStates adds the counts of rows to a sum, with the postponed events among them.
-func AddStates(sum, c *client.EventCounts) {
-	subview.AddStates(sum, c)
-	if c != nil {
-		sum.Planned += c.Planned
 	}
 }
 

@@ -29,7 +29,7 @@ import (
 // causeLiterals counts the places that make a cause, by function. Whoever adds one adds its cause to everyCause.
 var causeLiterals = map[string]int{
 	"addCauses": 1, "checkCauses": 1, "addFinding": 1, "relayCauses": 1, "missingRelay": 1, "slowRelay": 1, "waitingConsumers": 1,
-	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "topicCauses": 1, "failureCause": 1,
+	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "topicCauses": 1, "failureCause": 1, "postponedCause": 1,
 	"commandCauses": 2, "overdueCommandCauses": 1, "sagaCauses": 1, "flowCauses": 1,
 	"causesOf": 1, "conditionCause": 1, "blockedCauses": 1, "webhookCauses": 1, "addSharedGaps": 1,
 	"addProblems": 1, // it only sums up other causes
@@ -53,7 +53,7 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []client.Cause {
 	addFinding(&o, snap, client.DoctorFinding{Check: "streams.state"})
 	add(slices.Concat(heldCauses(snap), blockedCauses(snap), lostRowCauses([]mesh.DeadLetter{{}}), overdueCommandCauses([]command.OverdueGroup{{}}))...)
 	add(slowRelay(&snapshot.Snapshot{Relay: client.Relay{LeaseHolder: "a"}, OldestUnsent: time.Hour})...)
-	for _, g := range []client.FailureGroup{{Exhausted: 1, ErrorCode: "own"}, {ErrorCode: "own"}, {ErrorCode: mesh.CodeNoHandler, FirstSeenAt: now.Add(-time.Hour)}} {
+	for _, g := range []client.FailureGroup{{Exhausted: 1, ErrorCode: "own"}, {ErrorCode: "own"}, {Total: 1, Planned: 1}, {ErrorCode: mesh.CodeNoHandler, FirstSeenAt: now.Add(-time.Hour)}} {
 		add(failureCauses([]client.FailureGroup{g}, nil, &snapshot.Tally{})...)
 	}
 	for _, reason := range constantsBeside(t, "diagnose/overdue", "KeyTaken") {
@@ -94,7 +94,7 @@ func TestEveryCauseHasAConditionAndASourceOfAlerts(t *testing.T) {
 		"recurring_wrong", "recurring_ahead", "recurring_undeclared", "recurring_contested",
 		"topic_old_relay", "topic_no_grant", "topic_taps_only", "topic_unsubscribed", "topic_late_history",
 	}
-	needNobody := []string{"events_retrying", "aggregate_blocked", "checks_unknown", "topic_behind", "topic_not_subscribed", "topic_declares_less"}
+	needNobody := []string{"events_retrying", "events_postponed", "aggregate_blocked", "checks_unknown", "topic_behind", "topic_not_subscribed", "topic_declares_less"}
 	manual, err := os.ReadFile("../../../docs/operating/observability.md")
 	if err != nil {
 		t.Fatal(err)

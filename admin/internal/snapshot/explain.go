@@ -23,13 +23,14 @@ import (
 
 // The codes of a client.WaitReason.
 const (
-	noRelay        = "no_relay"
-	noSubscription = "no_subscription"
-	noProcess      = "no_process"
-	paused         = "paused"
-	earlierEvent   = "earlier_event"
-	queued         = "queued"
-	unknown        = "unknown"
+	noRelay          = "no_relay"
+	noSubscription   = "no_subscription"
+	noProcess        = "no_process"
+	paused           = "paused"
+	earlierEvent     = "earlier_event"
+	postponedInOrder = "postponed_in_order"
+	queued           = "queued"
+	unknown          = "unknown"
 )
 
 // An Explainer tells the states of events for one request, and why they wait. It sends no query.
@@ -109,6 +110,8 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 			why.Text += " That event was skipped, but its handler is still running."
 		}
 		return why
+	case slices.Contains(x.facts().PostponedInOrder(o.Name).IDs, r.ID):
+		return client.WaitReason{Code: postponedInOrder, Text: "Its handler has postponed it, which is no failure. Later events of its aggregate wait for it."}
 	case relayMissing:
 		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
 	}

@@ -141,13 +141,7 @@ func (s *Snapshot) sumOf(r *rowStates, consumers []string) *client.EventCounts {
 	if r == nil {
 		return nil
 	}
-	sum := r.States(consumers, s.Processes)
-	for _, consumer := range consumers {
-		for _, c := range r.ByConsumer[consumer] {
-			sum.Planned += c.Planned
-		}
-	}
-	return sum
+	return r.States(consumers, s.Processes)
 }
 
 // States returns the counts of a subscription: an owner's from the rows of this outbox, and a tap's from its messages,

@@ -149,6 +149,7 @@ func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.Subscript
 			unrecorded := max(inRows[subs[i].Name]-n.Postponed, 0)
 			n.Retrying += unrecorded
 			n.Postponed += unrecorded
+			n.Planned += g.Planned
 			n.NoteRetrying(g.ErrorCode, g.FirstSeenAt)
 			f.Failures[subs[i].Name] = n
 		}

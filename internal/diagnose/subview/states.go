@@ -57,6 +57,7 @@ func (r *RowCounts) States(consumers []string, processes []roster.Process) *clie
 	for _, consumer := range consumers {
 		for _, c := range r.ByConsumer[consumer] {
 			*byState[c.State] += c.Events
+			sum.Planned += c.Planned
 		}
 		sum.WithoutCopy += r.uncopied[consumer]
 	}
@@ -111,6 +112,7 @@ func AddStates(sum, c *client.EventCounts) {
 	sum.Waiting += c.Waiting
 	sum.Running += c.Running
 	sum.Retrying += c.Retrying
+	sum.Planned += c.Planned
 	sum.Exhausted += c.Exhausted
 	sum.Skipped += c.Skipped
 	sum.Handled += c.Handled

@@ -2,7 +2,7 @@ package consume
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -15,8 +15,11 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// errCancelled is the cause of a handler's context that an operator has ended.
-var errCancelled = errors.New("an operator cancelled the run")
+const cancelledText = "an operator cancelled the run"
+
+// errCancelled is the cause of a handler's context that an operator has ended. net/http returns the cause, and a saga must
+// recognise it as a cancellation.
+var errCancelled = fmt.Errorf("%s: %w", cancelledText, context.Canceled)
 
 const (
 	cancelledRetryDelay = time.Second
@@ -48,15 +51,13 @@ func (d *delivery) cancelRun(c *roster.Cancellation) bool {
 func (d *delivery) excuseIfCancelledLocked(abandoned bool) {
 	switch {
 	case d.cancelled == "":
-	case abandoned: // the attempt has failed already
-		d.cancelled = roster.Stopped
+	case abandoned, d.failure != nil && d.failure.Code == sibling.CodeCommittedEarly:
+		d.cancelled = roster.Failed
 	case d.failure == nil:
 		d.cancelled = roster.Succeeded
 	default:
 		d.cancelled = roster.Stopped
-		if d.failure.Code != sibling.CodeCommittedEarly {
-			d.failure = &invoke.Failure{Code: event.CodeError, Text: errCancelled.Error(), Delay: cancelledRetryDelay, Postponed: true}
-		}
+		d.failure = &invoke.Failure{Code: event.CodeError, Text: cancelledText, Delay: cancelledRetryDelay, Postponed: true}
 	}
 }
 

@@ -25,7 +25,7 @@ func (h *hungHandlers) add(d *delivery) {
 	if h.running == nil {
 		h.running = map[*delivery]roster.Run{}
 	}
-	run := d.runSince(d.startedAt) // now, because settling may change the attempt
+	run := d.runSince(d.runBegan(d.deadline.Load())) // now, because settling may change the attempt
 	run.PastTimeout = true
 	h.running[d] = run
 }

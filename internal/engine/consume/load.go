@@ -19,7 +19,7 @@ const (
 // A loadMeter measures a runner's work for the subscriber's page. A run only raises counters, which are sampled each
 // second.
 type loadMeter struct {
-	runs, handled, runTime atomic.Int64
+	runs, runTime, handled, handledTime atomic.Int64
 
 	mu      sync.Mutex
 	samples []loadSample // the oldest first
@@ -35,13 +35,14 @@ func (m *loadMeter) noteRun(took time.Duration, succeeded bool) {
 	m.runTime.Add(int64(took))
 	m.runs.Add(1)
 	if succeeded {
+		m.handledTime.Add(int64(took))
 		m.handled.Add(1)
 	}
 }
 
-// meanRunTime is that of all runs so far, or 0.
+// meanRunTime is that of all successes so far, or 0. Runs that hung until they were ended must not make a hang look usual.
 func (m *loadMeter) meanRunTime() time.Duration {
-	return time.Duration(m.runTime.Load() / max(m.runs.Load(), 1))
+	return time.Duration(m.handledTime.Load() / max(m.handled.Load(), 1))
 }
 
 func (m *loadMeter) sample(now time.Time, busy int) {
@@ -117,7 +118,7 @@ func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 		if is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
 			return true
 		}
-		if was.Load != nil && (was.Load.Slots != is.Load.Slots || was.Load.Runs == 0 && is.Load.Runs > 0) {
+		if was.Load != nil && was.Load.Slots != is.Load.Slots {
 			return true
 		}
 	}

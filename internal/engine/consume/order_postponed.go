@@ -2,10 +2,12 @@ package consume
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/meshtype"
 )
@@ -13,11 +15,19 @@ import (
 // notePostponement marks an ordered message whose wait its handler has planned. The mark lasts through the next run. An
 // event with a failure is counted as retrying instead.
 func (d *delivery) notePostponement(f *invoke.Failure) {
-	if d.ordered == nil {
+	if d.ordered == nil || d.r.sub.Budget != nil { // webhook endpoints report their own states
 		return
 	}
-	planned := f != nil && invoke.Cause(f) != nil && f.Postponed && !f.Outage && !f.NotCalled && !strings.HasPrefix(f.Code, "webhook_")
-	d.ordered.postponed.Store(planned && (d.record == nil || d.record.Status != meshtype.RecordFailed))
+	hasFailed := d.record != nil && d.record.Status == meshtype.RecordFailed
+	d.ordered.postponed.Store(isPlanned(f) && !hasFailed)
+}
+
+// isPlanned reports whether the application has asked for the wait. The function follow_failure tells the same of a row.
+func isPlanned(f *invoke.Failure) bool {
+	if f == nil || !f.Postponed || invoke.Cause(f) == nil {
+		return false
+	}
+	return !f.Outage && !f.NotCalled && !strings.HasPrefix(f.Code, "webhook_") && !errors.As(invoke.Cause(f), new(sibling.Fault))
 }
 
 // postponed describes the marked messages, or returns nil.

@@ -125,3 +125,9 @@ func OwnTransaction(ctx context.Context) context.Context {
 
 // WantsOwnTransaction reports whether ctx comes from [OwnTransaction].
 func WantsOwnTransaction(ctx context.Context) bool { return ctx.Value(ownTransactionKey{}) != nil }
+
+// A Fault is a reason for which jetmesh itself postpones an event. The wait costs no attempt, but is not planned.
+type Fault struct{ Err error }
+
+func (f Fault) Error() string { return f.Err.Error() }
+func (f Fault) Unwrap() error { return f.Err }

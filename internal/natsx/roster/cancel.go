@@ -22,6 +22,7 @@ const (
 	Unanswered CancelResult = "unanswered" // the process has not read the request
 	RunsOn     CancelResult = "running"    // the handler's context has ended, but the handler has not returned
 	Stopped    CancelResult = "stopped"    // the handler has returned an error
+	Failed     CancelResult = "failed"     // likewise, but after its Timeout or its own commit, so the attempt counts
 	Succeeded  CancelResult = "succeeded"  // the handler has returned nil
 	EndedFirst CancelResult = "ended"      // the run had ended before the process read the request
 )

@@ -85,7 +85,7 @@ func (m *Model) Enter(ctx context.Context, tx anydriver.Conn) (Run, error) {
 		known = &synced{err: errors.New("the process has just started")}
 	}
 	if known.err != nil {
-		return 0, mesh.Postpone(2*time.Second, fmt.Errorf("the run of read model %s is not known: %w", m.Consumer, known.err))
+		return 0, mesh.Postpone(2*time.Second, sibling.Fault{Err: fmt.Errorf("the run of read model %s is not known: %w", m.Consumer, known.err)})
 	}
 	var run int
 	switch err := anydriver.QueryRow(ctx, tx, m.Schema.SQL(`select coalesce({{schema}}.read_model_run($1), -1)`), []any{m.Consumer}, &run); {
@@ -97,8 +97,8 @@ func (m *Model) Enter(ctx context.Context, tx anydriver.Conn) (Run, error) {
 		m.readAt.Store(nil)
 	case run < known.emptied:
 		m.lost.Store(int64(known.emptied))
-		return 0, mesh.Postpone(30*time.Second, fmt.Errorf("the database of read model %s has lost rebuild %d, as in a failover or a restore: "+
-			"run `jetmesh topics rebuild %[1]s --from oldest --reset` again", m.Consumer, known.emptied))
+		return 0, mesh.Postpone(30*time.Second, sibling.Fault{Err: fmt.Errorf("the database of read model %s has lost rebuild %d, as in a failover or a restore: "+
+			"run `jetmesh topics rebuild %[1]s --from oldest --reset` again", m.Consumer, known.emptied)})
 	}
 	return Run(run), nil
 }

@@ -35,7 +35,9 @@ begin
             {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
             -- A retry of FairBy or RetryFor waits in its row too, but raises the count. The codes are of waits that no handler has asked for.
             coalesce(new.status = 'failed' and new.tracked_status = 'redeliver' and new.next_retry_at is not null and new.retry_count <= old.retry_count
-                and new.error_code not in ('no_handler', 'handler_timeout', 'held') and not starts_with(new.error_code, 'webhook_'), false))
+                and new.error_code not in ('no_handler', 'handler_timeout', 'held') and not starts_with(new.error_code, 'webhook_')
+                -- Flows, commands and read models also postpone their own faults.
+                and new.consumer !~ '^(flow-|jetmesh-commands$)' and new.error_message !~ 'the (run|database) of read model ', false))
         on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
             next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,
             variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned,

@@ -24,7 +24,10 @@ func TestOnlyAHandlersPostponementIsPlanned(t *testing.T) {
 	d := emptyDatabase(t)
 	d.install(beforePlanned)
 	d.exec(`select mesh.write('shipping', 'order.placed', 'order', id, '{}') from unnest('{unpaid,retried,unhandled,timeout,held,webhook}'::text[]) id`)
+	d.exec(`select mesh.write(consumer, 'asked', 'order', consumer, '{}') from unnest('{flow-ship,jetmesh-commands}'::text[]) consumer`)
 	runAll := func(retries string) {
+		d.waitInRow("flow-ship", "handler_error", "0")
+		d.waitInRow("jetmesh-commands", "handler_error", "0")
 		d.waitInRow("unpaid", "handler_error", "0")
 		d.waitInRow("retried", "handler_error", retries)
 		d.waitInRow("unhandled", "no_handler", "0")

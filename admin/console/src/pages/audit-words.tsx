@@ -36,7 +36,7 @@ const targets: [RegExp, string][] = [
 ];
 
 const cancelResults: Record<string, string> = {
-  stopped: 'its cancelled handler stopped', succeeded: 'its cancelled handler succeeded', running: 'its cancelled handler ran on', ended: 'its run had ended', unanswered: 'its process did not answer',
+  stopped: 'its cancelled handler stopped', failed: 'its cancelled handler failed', succeeded: 'its cancelled handler succeeded', running: 'its cancelled handler ran on', ended: 'its run had ended', unanswered: 'its process did not answer',
 };
 
 const infinitives: Record<string, string> = {

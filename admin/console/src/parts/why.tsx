@@ -32,6 +32,7 @@ function phraseOf(why: Reason): string {
     case 'paused': return why.subscription && !why.until ? `${who} is disabled` : `${who} is paused`;
     case 'earlier_event': return 'about to be sent';
     case 'queued': return (why.ahead ? `queued behind about ${count(why.ahead, 'event')}` : `queued at ${who}`) + (why.limit ? ` (${why.limit})` : '');
+    case 'postponed_in_order': return 'postponed by its handler';
     case 'unknown': return 'NATS does not answer';
     default: return why.text;
   }

@@ -96,6 +96,7 @@ func (v *serviceView) describe(sub *mesh.SubscriptionState) client.Subscription 
 	retryingInNATS := failures.Retrying - failures.Postponed
 	counts := client.Counts{Waiting: max(health.Waiting-retryingInNATS, 0), Retrying: health.Retrying, Exhausted: health.Exhausted}
 	d.States = subview.StatesInNATS(sub.Name, counts, v.runs, v.processes)
+	d.States.Planned = min(failures.Planned, d.States.Retrying)
 	d.States.AtLeast = append(d.States.AtLeast, eventstate.Skipped) // health does not count them
 	return d
 }

@@ -58,7 +58,7 @@ func warnOfRunningHandler(answer any) string {
 		return ""
 	}
 	return "A skip does not stop its handler, which has been running " + running +
-		". It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, restart that process."
+		". It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, run jetmesh events cancel ID --skip, or restart that process."
 }
 
 func newEventsFail(s *settings.Settings) *cobra.Command {

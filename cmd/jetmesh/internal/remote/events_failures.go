@@ -147,6 +147,9 @@ func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 	if err == nil && !c.json && slices.ContainsFunc(list.Groups, func(g client.FailureGroup) bool { return g.VariantCount > 1 }) {
 		c.printHint("Some groups mix errors with different codes. --group with --variant selects one of them.")
 	}
+	if err == nil && !c.json && c.terminal() {
+		c.hintAtOrigins(list.Groups)
+	}
 	if err == nil && list.More {
 		c.printHint("There are more groups: filter by --subscriber or --type.")
 	}

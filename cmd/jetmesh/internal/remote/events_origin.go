@@ -13,7 +13,7 @@ const maxOrigins = 10
 // hintAtOrigins names the process or build of each group whose failures come from one.
 func (c *adminCall) hintAtOrigins(groups []client.FailureGroup) {
 	for _, g := range groups[:min(len(groups), maxOrigins)] {
-		if g.Status == "failed" && g.SampleId != "" {
+		if g.Status == "failed" && g.Planned < g.Total && g.SampleId != "" {
 			if origin := c.originOf(g.SampleId, g.Subscription); origin != "" {
 				c.printHint("%s in %s: %s", operate.Printable(g.EventType), operate.Printable(cmp.Or(g.Handler, g.Consumer)), operate.Printable(origin))
 			}

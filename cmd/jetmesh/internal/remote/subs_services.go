@@ -153,7 +153,7 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 				oldest = operate.Age(sub.Health.OldestAt)
 			}
 			t.Row(name, WithPause(operate.Health(sub.Health), sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
-				operate.Failing(n.Exhausted, n.Retrying), oldest, strings.Join(sub.EventTypes, ", "))
+				operate.Failing(n.Exhausted, n.Retrying-n.Planned), oldest, strings.Join(sub.EventTypes, ", "))
 			runs = append(runs, sub.Running...)
 		}
 	}

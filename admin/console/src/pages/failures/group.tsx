@@ -15,6 +15,7 @@ import { ErrorText } from './error-text';
 import { GroupEvents } from './events';
 import { counted, eventsOf, type Group, isMixed, keyOf, narrowing, onlyPostponed, queryOf } from './groups';
 import { type Endpoints, isDeleted, receiver } from './names';
+import { Origin } from './origin';
 import { OwnRemedies } from './own';
 import { TapRemedies } from './tap';
 import { Variants } from './variants';
@@ -50,6 +51,7 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
       {isMixed(g) && !onlyPostponed(g)
         ? <Variants group={g} to={receiver(g, endpoints)} replayable={!isDeleted(g, endpoints)} again={again} />
         : <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
+      {!onlyPostponed(g) && <Origin group={g} />}
       {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} />
         : onlyPostponed(g) ? <NoRemedy group={g} /> : <OwnRemedies group={g} again={again} />}
       {book && <p><a class="link" href={book} target="_blank" rel="noreferrer">Runbook for {g.eventType}</a></p>}

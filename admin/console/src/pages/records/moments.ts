@@ -46,6 +46,7 @@ interface Known {
 
 const byPeople: Record<string, string> = {
   replayEvent: 'replayed it', skipEvent: 'skipped it', failEvent: 'marked it as failed', dispatchEvent: 'marked it as handled', enqueueEvent: 'wrote it manually',
+  cancelRun: 'cancelled its run', cancelRunAndSkip: 'skipped it, and cancelled its run',
   replayEvents: 'replayed it in bulk', skipEvents: 'skipped it in bulk', failEvents: 'marked it as failed in bulk', dispatchEvents: 'marked it as handled in bulk',
   replayCommand: 'replayed it', skipCommand: 'skipped it', failCommand: 'marked it as failed', succeedCommand: 'marked it as handled', runCommand: 'took it over', enqueueCommand: 'wrote it manually',
   replayCommands: 'replayed it in bulk', skipCommands: 'skipped it in bulk', failCommands: 'marked it as failed in bulk', succeedCommands: 'marked it as handled in bulk',

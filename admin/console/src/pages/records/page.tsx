@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
 import { ActButton } from '../../actions/act';
+import { CancelButtons } from '../../actions/cancel';
 import { api, ask, Problem, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
@@ -138,6 +139,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
             {button('replay', 'Replay', { icon: 'replay', main: state === 'waits' && !owner?.paused })}
             {button('skip', 'Skip…', { icon: 'skip' })}
           </section>
+          {r.running?.canCancel && !r.running.pastTimeout && <section class="sec acts-more" aria-label="Its running handler"><CancelButtons run={r.running} after={live.again} /></section>}
           <section class="sec acts-more" aria-label="More actions">
             {kind.noun === 'event' && <ReplaceButton event={r} etag={etag} after={after} />}
             {kind.noun === 'command' && button('running', 'Take over…', { icon: 'person' })}

@@ -99,7 +99,7 @@ function Matter({ row }: { row: Row }): JSX.Element {
 function matter({ sub, endpoint, counts }: Row): string {
   const failing = failingText(counts) && `${failingText(counts)}. `;
   const are = (n: number, state: string) => n > 0 && `${count(n, 'event')} ${n === 1 ? 'is' : 'are'} ${state}.`;
-  const rest = [are(counts.waiting + counts.withoutCopy, 'waiting'), are(counts.running, 'running')].filter(Boolean).join(' ');
+  const rest = [are(counts.waiting + counts.withoutCopy, 'waiting'), are(counts.running, 'running'), are(counts.postponed, 'postponed')].filter(Boolean).join(' ');
   const wait = failing + (rest || 'No events are waiting.');
   if (!sub.exists) return 'This subscriber was removed and receives no events.';
   if (sub.awaitsEmptying) return `A rebuild waits for you: empty the read model of ${sub.awaitsEmptying.join(' and ')}, then resume.`;
