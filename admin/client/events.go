@@ -39,8 +39,8 @@ func (c *Client) ListFailureGroups(ctx context.Context, p ...ListFailureGroupsPa
 }
 
 // GetFailureOrigin says whether a failure group's failures come from one process or build.
-func (c *Client) GetFailureOrigin(ctx context.Context, p GetFailureOriginParams) (FailureOrigin, error) {
-	return get[FailureOrigin](ctx, c, []GetFailureOriginParams{p}, "failure-groups", "origin")
+func (c *Client) GetFailureOrigin(ctx context.Context, p ...GetFailureOriginParams) (FailureOrigin, error) {
+	return get[FailureOrigin](ctx, c, p, "failure-groups", "origin")
 }
 
 // EnqueueEvent creates an event. If an event with the same idempotency key exists, it returns that event instead.

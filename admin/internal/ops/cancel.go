@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/upkeep"
+	"jetmesh/mesh/event"
 	"jetmesh/outbox"
 )
 
@@ -81,7 +82,7 @@ func (s *Handlers) cancel(ctx context.Context, run roster.Run, skipped bool) (_ 
 	result := roster.RunsOn // its Timeout has ended the context
 	if !run.PastTimeout {
 		bucket := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket())
-		if result, err = roster.Cancel(ctx, bucket, run, s.Mesh.Now(), min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
+		if result, err = roster.Cancel(ctx, bucket, event.KeyToken(run.Instance), run, s.Mesh.Now(), min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
 			return handler.Out{}, err
 		}
 	}

@@ -70,6 +70,7 @@ func (d *delivery) cancelResult() roster.CancelResult {
 // A canceller carries out the cancellations that operators store for this process.
 type canceller struct {
 	pool   *Pool
+	key    string
 	readAt time.Time
 	found  bool                              // the process has a key to remove
 	runs   map[roster.Cancellation]*delivery // until their results are stored; the key has no Result
@@ -83,8 +84,7 @@ func (c *canceller) poll(ctx context.Context, reportsRuns bool) {
 	c.readAt = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
-	key := roster.CancellationsKey(c.pool.bus.Instance)
-	stored, err := kv.Change(ctx, c.pool.registry.Checkpoints.Bucket, key, func(list *[]roster.Cancellation, found bool) (changed bool) {
+	stored, err := kv.Change(ctx, c.pool.registry.Checkpoints.Bucket, c.key, func(list *[]roster.Cancellation, found bool) (changed bool) {
 		c.found = c.found || found
 		for i, asked := range *list {
 			(*list)[i].Result = c.carryOut(asked)

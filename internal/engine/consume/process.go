@@ -60,7 +60,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
 	var written, reviewed time.Time
-	cancels := canceller{pool: pool, runs: map[roster.Cancellation]*delivery{}}
+	cancels := canceller{pool: pool, key: floors.Cancel.Key(event.KeyToken(pool.bus.Instance)), runs: map[roster.Cancellation]*delivery{}}
 	divisions := newDivisionWatch(pool)
 	for mayRegister := false; ; {
 		hung := pool.hungHandlers()
@@ -131,7 +131,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 				_ = pool.registry.Checkpoints.Delete(ending, key) // if this fails, an admin server removes the record later
 				if cancels.found {
-					_ = pool.registry.Checkpoints.Delete(ending, roster.CancellationsKey(p.Instance)) // likewise
+					_ = pool.registry.Checkpoints.Delete(ending, cancels.key) // likewise
 				}
 				cancel()
 			}

@@ -8,7 +8,6 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/event"
 )
 
 // CancelPollInterval is how often a process that reports runs reads its cancellations.
@@ -41,13 +40,10 @@ func (c *Cancellation) IsOf(run Run) bool {
 	return c.Subscription == run.Subscription && c.EventID == run.EventID && c.Since.Equal(run.Since)
 }
 
-// CancellationsKey returns the key of a process's list of cancellations.
-func CancellationsKey(instance string) string { return floors.Cancel.Key(event.KeyToken(instance)) }
-
 // Cancel asks the run's process to end the handler's context. It waits until the handler has returned, or for wait. An
-// unanswered request stays valid.
-func Cancel(ctx context.Context, bucket *kv.Bucket, run Run, now time.Time, wait time.Duration) (CancelResult, error) {
-	key := CancellationsKey(run.Instance)
+// unanswered request stays valid. token is as in [WasListed].
+func Cancel(ctx context.Context, bucket *kv.Bucket, token string, run Run, now time.Time, wait time.Duration) (CancelResult, error) {
+	key := floors.Cancel.Key(token)
 	isAsked := func(c Cancellation) bool { return c.IsOf(run) }
 	list, err := kv.Change(ctx, bucket, key, func(list *[]Cancellation, _ bool) bool {
 		*list = slices.DeleteFunc(*list, func(c Cancellation) bool { return now.Sub(c.AskedAt) > StaleAfter })

@@ -28,7 +28,7 @@ func newEventsCancel(s *settings.Settings) *cobra.Command {
 		}})
 	cmd.Long = `Cancel a running handler, and retry or skip its event. jetmesh subs show lists the running handlers.
 
-This ends the handler's context, and waits up to ten seconds for the handler to return. A handler that still returns nil has succeeded, unless it is transactional: it can no longer commit. A call that the handler has made may have taken effect.`
+This ends the handler's context, and waits up to ten seconds for the handler to return. If it still returns nil, its event is handled. But a transactional handler can no longer commit. A call that the handler has made may have taken effect.`
 	cmd.Flags().BoolVar(&retry, "retry", false, "run the event again; it loses no attempt, and keeps its order")
 	cmd.Flags().BoolVar(&skip, "skip", false, "skip the event")
 	cmd.Flags().StringVar(&subscriber, "subscriber", "", "cancel the run of this subscriber, if a tap runs the event too")
