@@ -45,9 +45,9 @@ type RetryAfterError = event.RetryAfterError
 // PostponedError is the error that [Postpone] returns. See [event.PostponedError].
 type PostponedError = event.PostponedError
 
-// Postpone wraps a handler's error to delay the event without counting an attempt. Use it when no event can be handled
-// now, as when a dependency is paused or down. The event is redelivered after d, which is clamped to between 0 and 24
-// hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as failed with
+// Postpone wraps a handler's error to delay the event without counting an attempt. Use it for a planned wait, since
+// it raises no alert. The event is redelivered after d, which is clamped to between 0 and 24
+// hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as postponed with
 // err. In an Ordered subscription or a tap it waits in the stream: err is then only logged, and Attempt does not rise.
 // [Permanent] around a postponement cancels it. Postpone(d, nil) is nil.
 func Postpone(d time.Duration, err error) error { return event.Postpone(d, err) }

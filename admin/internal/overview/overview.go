@@ -121,7 +121,7 @@ func sortCauses(causes []client.Cause) {
 }
 
 // causePriority orders causes by harm, and puts a cause above its consequences: unreachable servers, servers in trouble,
-// failing processes, missing relays, events that stand still, other problems that need an operator, and the rest.
+// failing processes, missing relays, events that stand still, other problems that need an operator, the rest, and planned waits.
 func causePriority(c client.Cause) int {
 	return slices.Index([]bool{
 		c.Kind == "server" || c.Code == client.ServerAway,
@@ -131,6 +131,7 @@ func causePriority(c client.Cause) int {
 		c.NeedsPerson && c.Kind == "subscription",
 		c.NeedsPerson && c.Code == client.EventsWaiting && c.Kind == "events" && c.ErrorCode != aggregateHeld && !strings.HasPrefix(c.ErrorCode, "recurring_"),
 		c.NeedsPerson,
+		c.ErrorCode != eventsPostponed,
 		true,
 	}, true)
 }

@@ -8,7 +8,7 @@ import { Part } from '../../parts/states';
 import { link } from '../../router';
 import { count, number } from '../../words';
 import { SampleError } from '../failures/error-text';
-import { isMixed, mixOf } from '../failures/groups';
+import { counted, isMixed, mixOf, onlyPostponed } from '../failures/groups';
 import type { Subscription } from './condition';
 
 const most = 3;
@@ -17,7 +17,7 @@ const most = 3;
 export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
   const consumer = sub.consumers.length === 1 ? sub.consumers[0] : undefined;
   const live = useLive(`fails ${sub.name}`, (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query: { consumer } }, signal })));
-  const mine = live.value?.groups.filter((g) => g.status === 'failed' && g.handler === sub.name) ?? [];
+  const mine = live.value?.groups.filter((g) => g.status === 'failed' && g.handler === sub.name && !onlyPostponed(g)) ?? [];
   if (live.value && mine.length === 0) return null;
   return (
     <section class="sec" aria-label="Failures">
@@ -30,7 +30,7 @@ export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
           <li class="need-s" key={[g.fingerprint, g.status, g.source].join()}>
             <Sign shape={g.exhausted > 0 ? 'dead' : 'failed'} />
             <div>
-              <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription, source: g.subscription && g.source })}>{count(g.total, 'event')}</a> of type {g.eventType}: {failingText({ exhausted: g.exhausted, retrying: g.retryable })}
+              <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription, source: g.subscription && g.source })}>{count(g.total, 'event')}</a> of type {g.eventType}: {failingText({ exhausted: g.exhausted, retrying: counted.retrying(g) })}
               <p class="dim sample"><SampleError group={g} /></p>
               {isMixed(g) && <p class="dim">Mixed: {mixOf(g)}</p>}
             </div>
