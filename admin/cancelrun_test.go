@@ -20,19 +20,24 @@ import (
 	"jetmesh/outbox"
 )
 
-// cancel posts to an event's route, and returns the answer's code and text.
-func (o *onCall) cancel(id, route string) (code, text string) {
+func post[T any](o *onCall, path, body string) (result T) {
 	o.t.Helper()
-	request := httptest.NewRequest("POST", "/api/v1/admin/outbox/events/"+id+"/"+route, strings.NewReader(`{"reason":"it hangs"}`))
+	request := httptest.NewRequest("POST", "/api/v1/admin/outbox"+path, strings.NewReader(body))
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("Origin", "http://example.com")
 	answer := httptest.NewRecorder()
 	o.api.ServeHTTP(answer, request)
-	var body struct{ Code, Text, Detail string }
-	if err := json.Unmarshal(answer.Body.Bytes(), &body); err != nil {
-		o.t.Fatalf("%s: %d %s", route, answer.Code, answer.Body)
+	if err := json.Unmarshal(answer.Body.Bytes(), &result); err != nil {
+		o.t.Fatalf("POST %s: %d %s", path, answer.Code, answer.Body)
 	}
-	return body.Code, body.Text + body.Detail
+	return result
+}
+
+// cancel posts to an event's route, and returns the answer's code and text.
+func (o *onCall) cancel(id, route string) (code, text string) {
+	o.t.Helper()
+	answer := post[struct{ Code, Text, Detail string }](o, "/events/"+id+"/"+route, `{"reason":"it hangs"}`)
+	return answer.Code, answer.Text + answer.Detail
 }
 
 // runLog notes the events that handlers start on.

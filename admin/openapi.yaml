@@ -3058,7 +3058,8 @@ components:
         runSeconds: {type: number, format: double, description: 'mean of the runs that ended in the last minute; absent if none did'}
         earlierRunSeconds: {type: number, format: double, description: 'the same an hour ago, or before the backlog began, as far as it was recorded'}
         earlierAt: {type: string, format: date-time}
-        postponed: {type: integer, description: 'waiting events that an ordered subscription has postponed; they are no backlog'}
+        postponed: {type: integer, description: 'events that an ordered subscription has postponed; they are no backlog'}
+        postponedAfterFailure: {type: integer, description: 'of postponed: they have failed earlier, so their state is retrying, not waiting'}
         behindPostponed: {type: integer, description: 'later events of their aggregates; likewise'}
         trend: {type: string, description: 'of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new'}
         catchUpSeconds: {type: integer, description: 'until the backlog is gone; without a trend, if no more events arrive'}
@@ -4055,6 +4056,9 @@ components:
         maxAttempts: {type: integer}
         concurrency: {type: integer, description: of each process}
         sharedConnections: {type: integer, description: how many connections of its pool it shares with the other subscriptions of a process}
+        limitConcurrency: {type: integer, description: 'of its Limit, for all processes together'}
+        limitRate: {type: integer, description: 'of its Limit: starts in limitPerSeconds'}
+        limitPerSeconds: {type: number, format: double}
     SubscriptionHealth:
       type: object
       description: whether the events of a subscription move, and if not, why. All pages and commands share this verdict

@@ -139,3 +139,35 @@ func TestJobsThatAlwaysTakeLongGetNoNotice(t *testing.T) {
 		o.expectHealth("export", "healthy ok")
 	})
 }
+
+func TestOrderedEventThatIsPostponedAfterAFailureIsNoFailure(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var runs runLog
+		sub := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			switch {
+			case d.AggregateID == "broken":
+				return mesh.RetryAfter(time.Hour, errors.New("the carrier is down"))
+			case runs.start(d.ID):
+				return mesh.RetryAfter(time.Second, errors.New("the carrier is down"))
+			}
+			return mesh.Postpone(20*time.Second, errors.New("not paid yet"))
+		})
+		sub.Ordered = true
+		o.Handle(sub)
+		unpaid := o.writeFor("shipping", "1", "2")
+		time.Sleep(30 * time.Second)
+		o.expectHealth("shipping", "healthy ok")
+		if why := look[client.EventDetail](o, "/events/"+unpaid[0]).WaitReason; why.Code != "postponed_in_order" {
+			t.Errorf("the postponed event waits because: %+v", why)
+		}
+		o.writeFor("shipping", "broken")
+		time.Sleep(10 * time.Second)
+		for filter, want := range map[string][2]int{"": {3, 2}, `,"planned":false`: {1, 0}} {
+			p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"consumer":["shipping"]`+filter+`}}`)
+			if got := [2]int{p.Total, p.Planned}; got != want {
+				t.Errorf("with %q, a skip takes %v events and postponed ones; want %v", filter, got, want)
+			}
+		}
+	})
+}

@@ -3272,8 +3272,11 @@ type Pace struct {
 	// PerMinute events handled
 	PerMinute int `json:"perMinute"`
 
-	// Postponed waiting events that an ordered subscription has postponed; they are no backlog
+	// Postponed events that an ordered subscription has postponed; they are no backlog
 	Postponed int `json:"postponed,omitempty,omitzero"`
+
+	// PostponedAfterFailure of postponed: they have failed earlier, so their state is retrying, not waiting
+	PostponedAfterFailure int `json:"postponedAfterFailure,omitempty,omitzero"`
 
 	// RunSeconds mean of the runs that ended in the last minute; absent if none did
 	RunSeconds float64 `json:"runSeconds,omitempty,omitzero"`
@@ -3915,8 +3918,15 @@ type SubscriptionSettings struct {
 	Defaults string `json:"defaults,omitempty,omitzero"`
 
 	// Instances the processes, the oldest first
-	Instances   []string `json:"instances"`
-	MaxAttempts int      `json:"maxAttempts"`
+	Instances []string `json:"instances"`
+
+	// LimitConcurrency of its Limit, for all processes together
+	LimitConcurrency int     `json:"limitConcurrency,omitempty,omitzero"`
+	LimitPerSeconds  float64 `json:"limitPerSeconds,omitempty,omitzero"`
+
+	// LimitRate of its Limit: starts in limitPerSeconds
+	LimitRate   int `json:"limitRate,omitempty,omitzero"`
+	MaxAttempts int `json:"maxAttempts"`
 
 	// RetryForSeconds absent without RetryFor, and for a process before 0.7
 	RetryForSeconds float64 `json:"retryForSeconds,omitempty,omitzero"`

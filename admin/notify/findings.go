@@ -172,9 +172,9 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 // failureGroups returns the groups of failed events, those with the most exhausted events first. If there are too many,
 // as when each error names a customer, it groups by consumer and type instead of by error.
 func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, error) {
-	skipped := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed }
+	needsNobody := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed || g.Planned == g.Total }
 	byError, _, err := s.cfg.Schema.FailureGroups(ctx, s.cfg.DB, outbox.GroupFilter{})
-	byError = slices.DeleteFunc(byError, skipped)
+	byError = slices.DeleteFunc(byError, needsNobody)
 	if err != nil || len(byError) <= maxGroups || byError[maxGroups].Exhausted == 0 {
 		return byError, err
 	}
@@ -187,7 +187,7 @@ func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, erro
 		byType[i].Sample = samples[[2]string{g.Consumer, g.EventType}]
 	}
 	slices.SortStableFunc(byType, func(a, b outbox.FailureGroup) int { return b.Exhausted - a.Exhausted })
-	return slices.DeleteFunc(byType, skipped), err
+	return slices.DeleteFunc(byType, needsNobody), err
 }
 
 const sampleEvents = `

@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 // A Batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
@@ -103,7 +104,19 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 				return nil, err
 			}
 		}
-		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, missed.note)
+		snap := s.Snapshots.Recent(ctx)
+		postponed := snap.PostponedAfterFailure() // no query can tell these
+		onlyFailures := b.Filter != nil && b.Filter.Planned != nil && !*b.Filter.Planned
+		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c outbox.Selected) (wanted bool) {
+			if postponed[c.ID] && onlyFailures {
+				return false
+			}
+			if postponed[c.ID] && kind != client.ReplayEvents {
+				missed.postponed++
+			}
+			missed.note(c)
+			return true
+		})
 	})
 	if err == nil && missed != nil {
 		if kind == client.SkipEvents {

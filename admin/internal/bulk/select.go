@@ -21,10 +21,9 @@ import (
 )
 
 // selectEvents selects the targets of a bulk operation on events, by ids or by filter. It shows each to note.
-func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter, note func(outbox.Selected)) (jobs.Selection, error) {
+func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter, wanted func(outbox.Selected) bool) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
 	targetOf := func(c outbox.Selected) jobs.Target {
-		note(c)
 		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
 	if f == nil {
@@ -32,6 +31,7 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		if err != nil {
 			return nil, err
 		}
+		list = slices.DeleteFunc(list, func(c outbox.Selected) bool { return !wanted(c) })
 		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return compareSeq(a.Seq, b.Seq) })
 		targets := make([]jobs.Target, len(list))
 		for i, c := range list {
@@ -44,7 +44,12 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		return nil, err
 	}
 	return func(take func(jobs.Target) error) error {
-		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(targetOf(c)) })
+		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error {
+			if !wanted(c) {
+				return nil
+			}
+			return take(targetOf(c))
+		})
 	}, nil
 }
 

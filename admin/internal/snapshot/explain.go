@@ -39,6 +39,7 @@ type Explainer struct {
 	mayView    bool // the caller may view subscriptions
 	facts      func() *subhealth.Facts
 	onlyTapped func() map[string]bool
+	postponed  func() map[string]bool
 	runs       map[string]roster.Run // by event id: its owner's longest run
 	owners     map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
 }
@@ -57,6 +58,7 @@ func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explaine
 	x := &Explainer{snap: s, mayView: access.ActorOf(ctx).May(access.ViewSubscriptions), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
 	x.onlyTapped = sync.OnceValue(s.onlyTapped)
+	x.postponed = sync.OnceValue(s.PostponedAfterFailure)
 	for _, run := range slices.Backward(s.Runs) {
 		if !run.Tap {
 			x.runs[run.EventID] = run
@@ -73,6 +75,9 @@ func (x *Explainer) Explain(r *outbox.Row) (state client.EventState, running cli
 		running = subview.HandlerOf(run)
 	}
 	state = client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, isRunning))
+	if state == client.EventRetrying && x.postponed()[r.ID] {
+		return state, running, client.WaitReason{Code: postponedInOrder, Text: "It has failed earlier, but its handler has postponed it since."}
+	}
 	if state != client.EventWaiting || x.snap.At.IsZero() {
 		return state, running, why
 	}
@@ -116,6 +121,20 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
 	}
 	return x.place(r, o)
+}
+
+// PostponedAfterFailure returns the events that an ordered owner has postponed, although their rows still show an earlier
+// failure.
+func (s *Snapshot) PostponedAfterFailure() map[string]bool {
+	ids, all := map[string]bool{}, roster.PostponedInOrder(s.Processes, s.At)
+	for i := range s.Subscriptions {
+		if sub := &s.Subscriptions[i]; sub.Kind == mesh.KindOwner {
+			for _, id := range all[sub.Name].FailedIDs {
+				ids[id] = true
+			}
+		}
+	}
+	return ids
 }
 
 // onlyTapped returns the consumers whose events the relay sends without an owner. It waits for an owner that has lost its

@@ -211,7 +211,7 @@ func (s *subject) relay() {
 }
 
 func (s *subject) retries() {
-	failed := s.failures.Retrying - s.failures.Planned
+	failed := s.failures.Retrying - s.failures.Planned - s.PostponedInOrder(s.sub.Name).Failed
 	if failed <= 0 {
 		return
 	}
@@ -250,7 +250,7 @@ func LacksHandler(since, now time.Time) bool {
 // waitingAsPlanned counts the unacked messages that are retrying or postponed, and those behind a postponed one.
 func (s *subject) waitingAsPlanned() int {
 	postponed := s.PostponedInOrder(s.sub.Name)
-	return s.failures.Retrying - s.failures.Postponed + postponed.Events + postponed.Followers
+	return s.failures.Retrying - s.failures.Postponed + postponed.Events - postponed.Failed + postponed.Followers
 }
 
 // backlogSince returns since when an event has waited whose wait is not planned, or zero.

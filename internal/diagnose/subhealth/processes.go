@@ -112,6 +112,9 @@ func (s *subject) starvation() {
 			if starved.Outage != "" {
 				c.Evidence += ": " + s.ErrorText(starved.Outage)
 				c.Remedy = "bring the handlers' Postgres back, or correct its address, login or limit of connections"
+				if d := s.sub.Durable; d != nil && d.Ordered {
+					c.Remedy += "; if another process can connect, stop this one, so that the other takes over"
+				}
 				c.Outage = c.Level == Attention
 			}
 			s.add(c)
@@ -132,7 +135,7 @@ func (s *subject) hungHandlers() {
 			s.add(Condition{
 				State: Hung, Level: Attention, Since: h.Since,
 				Evidence: fmt.Sprintf("hangs in process %s: %s past the Timeout, the oldest on event %s", p.Instance, quantity.Of(h.Handlers, "handler"), h.EventID),
-				Remedy:   fmt.Sprintf("restart process %s, and make the handler return when its context ends", p.Instance),
+				Remedy:   fmt.Sprintf("restart process %s, and make the handler return when its context ends; if the same events hang again, skip them first", p.Instance),
 				Facts:    map[string]any{"instance": p.Instance, "handlers": h.Handlers, "eventId": h.EventID, "oldestAgeSeconds": running.Seconds()},
 			})
 		}

@@ -27,7 +27,11 @@ func PaceOf(subscription string, processes []roster.Process, now time.Time) *cli
 		if pace == nil {
 			pace = &client.Pace{}
 		}
-		pace.Slots += load.Slots
+		if load.Ordered {
+			pace.Slots = max(pace.Slots, load.Slots)
+		} else {
+			pace.Slots += load.Slots
+		}
 		pace.PerMinute += load.PerMinute
 		busy += load.Busy
 		runs += load.Runs
@@ -42,6 +46,7 @@ func PaceOf(subscription string, processes []roster.Process, now time.Time) *cli
 	}
 	postponed := roster.PostponedInOrder(processes, now)[subscription]
 	pace.Postponed = postponed.Events
+	pace.PostponedAfterFailure = postponed.Failed
 	pace.BehindPostponed = postponed.Followers
 	pace.Busy = min(int(math.Round(busy)), pace.Slots)
 	pace.RunSeconds = runTime.Seconds() / float64(max(runs, 1))
@@ -66,7 +71,7 @@ func Estimate(sub *client.Subscription, fall *float64) {
 	}
 	pace.Trend = ""
 	pace.CatchUpSeconds = 0
-	backlog := Backlog(sub.States) - pace.Postponed - pace.BehindPostponed
+	backlog := Backlog(sub.States) - (pace.Postponed - pace.PostponedAfterFailure) - pace.BehindPostponed
 	if backlog <= pace.Slots || sub.Paused {
 		return
 	}

@@ -1,6 +1,7 @@
 package subview
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"time"
@@ -19,6 +20,10 @@ func settingsOf(subscription string, processes []roster.Process, now time.Time) 
 		own := client.SubscriptionSettings{
 			Defaults: p.Defaults, TimeoutSeconds: info.Timeout.Seconds(), RetryForSeconds: info.RetryFor.Seconds(),
 			MaxAttempts: max(info.MaxRetries, 1), Concurrency: info.Concurrency, SharedConnections: info.SharedConnections,
+			LimitConcurrency: info.LimitConcurrency, LimitRate: info.LimitRate,
+		}
+		if info.LimitRate > 0 {
+			own.LimitPerSeconds = cmp.Or(info.LimitPer, time.Second).Seconds()
 		}
 		i := slices.IndexFunc(list, func(other client.SubscriptionSettings) bool {
 			other.Instances = nil

@@ -94,18 +94,15 @@ func (r *runner) usableSlots() int {
 func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.SubscriptionInfo {
 	subs = slices.Clone(subs)
 	for i, r := range pool.listRunners() {
-		slots := r.usableSlots()
 		if r.order != nil {
-			if _, active := r.activity(); !active {
-				slots = 0
-			}
 			subs[i].Postponed = r.order.postponed()
 			if r.sub.FairBy != "" { // NATS cannot tell the surplus from the retries
 				subs[i].SurplusSince = r.slots.surplusSince()
 			}
 		}
 		if r.sub.Budget == nil { // webhook endpoints have figures of their own
-			subs[i].Load = r.load.read(slots)
+			subs[i].Load = r.load.read(r.usableSlots())
+			subs[i].Load.Ordered = r.order != nil
 		}
 	}
 	return subs
@@ -116,9 +113,6 @@ func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 	for i := range now {
 		was, is := &stored[i], &now[i]
 		if is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
-			return true
-		}
-		if was.Load != nil && was.Load.Slots != is.Load.Slots {
 			return true
 		}
 	}

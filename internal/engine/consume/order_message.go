@@ -33,6 +33,7 @@ type orderedMsg struct {
 	arrival   atomic.Pointer[latestDelivery]
 	acked     atomic.Bool // the message was acked or terminated
 	postponed atomic.Bool // see [delivery.notePostponement]
+	hasFailed atomic.Bool // before it was postponed
 
 	// The slots' mutex guards the following fields while the message waits. While the message is being handled, the
 	// handler's goroutine owns them.

@@ -12,14 +12,13 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// notePostponement marks an ordered message whose wait its handler has planned. The mark lasts through the next run. An
-// event with a failure is counted as retrying instead.
+// notePostponement marks an ordered message whose wait its handler has planned. The mark lasts through the next run.
 func (d *delivery) notePostponement(f *invoke.Failure) {
 	if d.ordered == nil || d.r.sub.Budget != nil { // webhook endpoints report their own states
 		return
 	}
-	hasFailed := d.record != nil && d.record.Status == meshtype.RecordFailed
-	d.ordered.postponed.Store(isPlanned(f) && !hasFailed)
+	d.ordered.hasFailed.Store(d.record != nil && d.record.Status == meshtype.RecordFailed)
+	d.ordered.postponed.Store(isPlanned(f))
 }
 
 // isPlanned reports whether the application has asked for the wait. The function follow_failure tells the same of a row.
@@ -52,8 +51,14 @@ func (o *order) postponed() *roster.Postponed {
 	}
 	slices.SortFunc(heads, func(a, b *orderedMsg) int { return cmp.Compare(a.seq, b.seq) })
 	p := &roster.Postponed{Events: len(heads), Followers: followers}
-	for _, h := range heads[:min(len(heads), roster.MaxPostponedIDs)] {
+	for _, h := range heads {
 		p.IDs = append(p.IDs, h.id)
+		if h.hasFailed.Load() {
+			p.FailedIDs = append(p.FailedIDs, h.id)
+		}
 	}
+	p.Failed = len(p.FailedIDs)
+	p.IDs = p.IDs[:min(p.Events, roster.MaxPostponedIDs)]
+	p.FailedIDs = p.FailedIDs[:min(p.Failed, roster.MaxFailedIDs)]
 	return p
 }

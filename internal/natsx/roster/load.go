@@ -4,7 +4,8 @@ import "time"
 
 // Load describes a subscription's recent work in a [Process].
 type Load struct {
-	Slots     int           `json:"slots"`               // handlers that can run at once; 0 if it is ordered, and not active here
+	Slots     int           `json:"slots"`               // handlers that can run at once
+	Ordered   bool          `json:"ordered,omitempty"`   // so only one process has its slots at a time
 	Busy      float64       `json:"busy,omitempty"`      // running handlers, on average over ten seconds
 	Runs      int           `json:"runs,omitempty"`      // that have ended within the last minute
 	RunTime   time.Duration `json:"runTime,omitempty"`   // their mean
@@ -14,8 +15,11 @@ type Load struct {
 // IsHigh reports whether at least half of the slots are busy. The process then reports more often.
 func (l *Load) IsHigh() bool { return l != nil && l.Slots > 0 && l.Busy >= float64(l.Slots)/2 }
 
-// MaxPostponedIDs bounds [Postponed].IDs.
-const MaxPostponedIDs = 100
+// The bounds of the lists in [Postponed].
+const (
+	MaxPostponedIDs = 100
+	MaxFailedIDs    = 1000
+)
 
 // Postponed describes the events that an ordered subscription's handlers have postponed. They wait in the process, and
 // nothing else stores that. It has no reasons, because erasure would miss them.
@@ -23,6 +27,9 @@ type Postponed struct {
 	Events    int      `json:"events"`
 	Followers int      `json:"followers,omitempty"` // later events of their aggregates
 	IDs       []string `json:"ids"`                 // the oldest first
+	// Failed counts those of Events that have failed earlier. Their rows and records still show that failure.
+	Failed    int      `json:"failed,omitempty"`
+	FailedIDs []string `json:"failedIds,omitempty"`
 }
 
 // PostponedInOrder returns the postponed events by subscription. After a takeover, the latest report counts.

@@ -225,17 +225,12 @@ func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	}
 	showSettings(t, w, sub.Settings)
 	for i, key := range sub.BlockedKeys {
-		state, why := "blocked", ", which is retrying"
+		state := "blocked"
 		if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys
 			key = blockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
 			if sub.BlockedAggregates[i].Held {
 				state = "held"
-				why = ", which is exhausted"
 			}
-		}
-		if operate.Width(w) > 0 { // --status knows neither word
-			state = "waiting"
-			key += why
 		}
 		t.Field(state, key)
 	}

@@ -40,6 +40,12 @@ func showSettings(t *operate.Table, w io.Writer, all []client.SubscriptionSettin
 		if s.SharedConnections > 0 {
 			text += " (" + quantity.Of(s.SharedConnections, "shared connection") + ")"
 		}
+		if s.LimitConcurrency > 0 {
+			text += fmt.Sprintf(", Limit %d at once", s.LimitConcurrency)
+		}
+		if s.LimitRate > 0 {
+			text += fmt.Sprintf(", Limit %s in %s", quantity.Of(s.LimitRate, "start"), exactSpan(s.LimitPerSeconds))
+		}
 		t.Field("settings", text)
 	}
 }

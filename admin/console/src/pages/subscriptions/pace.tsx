@@ -21,7 +21,7 @@ export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
           {p.earlierRunSeconds && p.earlierAt && <span class="dim">; it was {span(p.earlierRunSeconds * second)} <Ago at={p.earlierAt} /> ago</span>}
         </dd>
         <dt>Rate</dt><dd>{count(p.perMinute, 'event')} a minute</dd>
-        {p.postponed && <><dt>Postponed</dt><dd>{number(p.postponed)} of the waiting events, with {number(p.behindPostponed ?? 0)} behind them. The service’s log has the reason.</dd></>}
+        {p.postponed && <><dt>Postponed</dt><dd>{count(p.postponed, 'event')}, with {number(p.behindPostponed ?? 0)} more behind. The service’s log has the reason.</dd></>}
         {backlog && <><dt>Backlog</dt><dd>{backlog}</dd></>}
       </dl>
     </section>

@@ -166,6 +166,7 @@ function Settings({ of: s, differ }: { of: Schemas['SubscriptionSettings']; diff
     ['Retry for', s.retryForSeconds && exactSpan(s.retryForSeconds)],
     ['Max attempts', number(s.maxAttempts)],
     ['Concurrency', `${number(s.concurrency)} per process${s.sharedConnections ? `, on ${count(s.sharedConnections, 'shared connection')}` : ''}`],
+    ['Limit', [s.limitConcurrency && `${number(s.limitConcurrency)} at once`, s.limitRate && `${count(s.limitRate, 'start')} in ${exactSpan(s.limitPerSeconds ?? 1)}`].filter(Boolean).join(', ')],
   ];
   return (
     <section class="sec" aria-label={differ ? `Settings in ${first}` : 'Settings'}>
