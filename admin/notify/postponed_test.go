@@ -33,9 +33,10 @@ func TestPostponedEventKeepsNoIncidentOpen(t *testing.T) {
 	create(t, n, notify.Rule{Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
 	awaitAlert(t, n, c, hook, "1 event exhausted in shipping")
 	must(outbox.Operator{DB: env.Pool, Mesh: m}.Skip(t.Context(), broken, outbox.Action{}))
+	skippedAt := c.now()
 	awaitAlert(t, n, c, hook, "Resolved")
 	alerts := hook.alerts()
-	if open := alerts[len(alerts)-1].At.Sub(alerts[0].At); open >= 15*time.Minute {
-		t.Errorf("by the notifier's clock, the incident was open for %s, as if events were retrying", open)
+	if open := alerts[len(alerts)-1].At.Sub(skippedAt); open >= 15*time.Minute {
+		t.Errorf("by the notifier's clock, the incident stayed open for %s, as if events were retrying", open)
 	}
 }
