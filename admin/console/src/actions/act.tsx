@@ -19,6 +19,8 @@ export interface Deed {
   /** What will happen, and how long it can be undone. */
   text?: ComponentChildren;
   button: string;
+  /** The button that does nothing, where "Cancel" would be ambiguous. */
+  dismiss?: string;
   danger?: boolean;
   /** Whether the dialog asks why. */
   reason?: 'optional' | 'required' | 'none';
@@ -70,7 +72,7 @@ function Act({ deed }: { deed: Deed }): JSX.Element {
     <Dialog
       title={deed.title} text={deed.text} onSubmit={() => void run()}
       foot={<>
-        <button class="btn" type="button" onClick={close}>Cancel</button>
+        <button class="btn" type="button" onClick={close}>{deed.dismiss ?? 'Cancel'}</button>
         <button class={`btn ${deed.danger ? 'btn-danger' : 'btn-main'}`} disabled={!ready}>{busy ? doing(deed.button) : deed.button}</button>
       </>}
     >

@@ -10,7 +10,7 @@ function cancelRun(run: Run, skip: boolean, after: (() => void) | undefined): vo
   const done: Deed['done'] = { text: '', then: { word: 'View', go: link('events', run.eventId) } };
   const next = skip ? 'The event is skipped, and you can replay it later.' : 'The event then runs again. It loses no attempt, and keeps its order.';
   act({
-    title: `Cancel ${run.eventType} in ${run.subscription}?`, button: skip ? 'Cancel and skip' : 'Cancel and retry', danger: skip, reason: skip ? 'required' : 'optional',
+    title: `Cancel ${run.eventType} in ${run.subscription}?`, button: skip ? 'Cancel and skip' : 'Cancel and retry', dismiss: 'Keep it running', danger: skip, reason: skip ? 'required' : 'optional',
     text: `This ends the context of the handler on ${run.instance}. ${next} A call that the handler has made may have taken effect.`,
     run: async ({ reason, key }) => {
       const answer = await ask(api.POST(`/api/v1/admin/outbox/events/{id}/${skip ? 'cancel-and-skip' : 'cancel'}`, {
