@@ -218,7 +218,7 @@ func TestSkippedWaitingEventsNeverRun(t *testing.T) {
 			}
 			env.Relay(outbox.RelayConfig{})
 			s.awaitStates("prices", left, reason)
-			if e := get[client.PublishedEventPage](s, "/published-events").Items[0]; e.Subscribers[0].WaitReason.Code != reason || fmt.Sprint(e.EventStates) != "[{1 waiting}]" {
+			if e := get[client.PublishedEventPage](s, "/published-events").Items[0]; e.Subscribers[0].WaitReason.Code != reason || fmt.Sprint(e.EventStates) != "[{1 0 waiting}]" {
 				t.Errorf("got %+v; want a copy that waits for the reason %s", e, reason)
 			}
 			if job := as[client.Job](s, s.token, "POST", "/events/skip-batch", skip+"}", 202); job.Total != left.Waiting || job.Warning != "" {
