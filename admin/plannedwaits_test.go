@@ -5,6 +5,7 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -154,7 +155,7 @@ func TestOrderedEventThatIsPostponedAfterAFailureIsNoFailure(t *testing.T) {
 			return mesh.Postpone(20*time.Second, errors.New("not paid yet"))
 		})
 		sub.Ordered = true
-		o.Handle(sub)
+		_, stop := o.Handle(sub)
 		unpaid := o.writeFor("shipping", "1", "2")
 		time.Sleep(30 * time.Second)
 		o.expectHealth("shipping", "healthy ok")
@@ -168,6 +169,12 @@ func TestOrderedEventThatIsPostponedAfterAFailureIsNoFailure(t *testing.T) {
 			if got := [2]int{p.Total, p.Planned}; got != want {
 				t.Errorf("with %q, a skip takes %v events and postponed ones; want %v", filter, got, want)
 			}
+		}
+		stop()
+		time.Sleep(5 * time.Second)
+		p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"consumer":["shipping"],"planned":false}}`)
+		if p.Total != 0 || !strings.Contains(fmt.Sprint(p.Notes), "leaves out 3 retrying events") {
+			t.Errorf("without a process, a skip of failures takes %d events, and says %v", p.Total, p.Notes)
 		}
 	})
 }

@@ -106,9 +106,14 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 		}
 		snap := s.Snapshots.Recent(ctx)
 		postponed := snap.PostponedAfterFailure() // no query can tell these
+		doubtful := snap.MayBePostponed()
 		onlyFailures := b.Filter != nil && b.Filter.Planned != nil && !*b.Filter.Planned
 		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c outbox.Selected) (wanted bool) {
 			if postponed[c.ID] && onlyFailures {
+				return false
+			}
+			if doubtful[c.ID] && onlyFailures {
+				missed.doubtful++
 				return false
 			}
 			if postponed[c.ID] && kind != client.ReplayEvents {

@@ -47,6 +47,10 @@ func (s *Handlers) countPostponedAmong(ctx context.Context, ids []string) (int, 
 }
 
 func (u *unreached) notePostponed() []string {
+	if u.doubtful > 0 {
+		return []string{"This leaves out " + quantity.Of(u.doubtful, "retrying event") + " of an ordered subscriber. Only its process can tell which are postponed, " +
+			"and none reports that now. Try again once the service has run for half a minute, or do not filter out postponed events."}
+	}
 	if u.postponed == 0 {
 		return nil
 	}

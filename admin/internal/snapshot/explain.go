@@ -137,6 +137,28 @@ func (s *Snapshot) PostponedAfterFailure() map[string]bool {
 	return ids
 }
 
+// firstReportAfter is how long a new process may take to run the failed events, and to report their postponement.
+const firstReportAfter = 25 * time.Second
+
+// MayBePostponed returns the retrying events of the ordered owners for which no process reports postponements.
+func (s *Snapshot) MayBePostponed() map[string]bool {
+	ids := map[string]bool{}
+	for i := range s.Subscriptions {
+		sub := &s.Subscriptions[i]
+		reports := func(p roster.Process) bool {
+			info := p.Subscription(sub.Name)
+			return info != nil && info.Load != nil && s.At.Sub(p.SeenAt) <= roster.GoneAfter && s.At.Sub(p.StartedAt) >= firstReportAfter
+		}
+		if len(s.Blocked[sub.Name]) == 0 || sub.Kind != mesh.KindOwner || slices.ContainsFunc(s.Processes, reports) {
+			continue
+		}
+		for _, b := range s.Blocked[sub.Name] {
+			ids[b.Head.EventID] = true
+		}
+	}
+	return ids
+}
+
 // onlyTapped returns the consumers whose events the relay sends without an owner. It waits for an owner that has lost its
 // durable.
 func (s *Snapshot) onlyTapped() map[string]bool {
