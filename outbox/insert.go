@@ -30,7 +30,7 @@ type insertTarget struct {
 }
 
 var outboxTarget = &insertTarget{
-	table: "outbox", rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
+	table: "outbox", notice: store.WrittenNotice, rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
 	one: insertOne, many: insert, scheduled: insertScheduled, debounced: debounceOne,
 	delivered: func(e *mesh.Event) (*mesh.Event, error) {
 		if e.Consumer == "" && e.Type != "" {

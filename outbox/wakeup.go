@@ -42,8 +42,8 @@ func (list wakeUps) statements() (statements []string) {
 		switch {
 		case time.Since(w.seen) > awakeFor:
 			statements = append(statements, w.schema.SQL(`select pg_notify('`+w.schema.channel()+`', '`+w.notice+`') from `+store.WriterState+` where relay_asleep`))
-		case w.asleep:
-			statements = append(statements, `select pg_notify('`+w.schema.channel()+`', '`+w.notice+`')`)
+		case w.asleep: // unlike a select, notify needs no plan
+			statements = append(statements, `notify "`+w.schema.channel()+`", '`+w.notice+`'`)
 		}
 	}
 	return statements

@@ -19,8 +19,8 @@ import (
 
 // Outcomes are stored in batches, whose size is limited by maxOutcomeBatch and the server's max_payload. A batch waits
 // outcomeWait for more outcomes. If at least minOutcomesToKeepWaiting arrive in that time it waits again, up to
-// maxOutcomeWait in total. While the writer gathers, a batch in which every settlement has mayWait set waits the whole
-// maxOutcomeWait, unless it fills up first.
+// maxOutcomeWait in total. A batch waits the whole maxOutcomeWait, unless it fills up first, if the patience of every
+// settlement allows that.
 const (
 	maxOutcomeBatch          = 500
 	outcomeWait              = 5 * time.Millisecond
@@ -40,8 +40,17 @@ type settlement struct {
 	outcome  wire.Outcome
 	delivery *delivery           // nil if there is no message to ack
 	answer   func(message) error // acks, naks or terminates the message
-	mayWait  bool                // the batch may wait longer, since no other event depends on this settlement
+	patience patience
 }
+
+// A patience says when a settlement may wait for a fuller batch.
+type patience int
+
+const (
+	neverWaits     patience = iota // another event may depend on it
+	waitsUnderLoad                 // a caller may wait for it, and a process that is killed meanwhile repeats its work
+	alwaysWaits
+)
 
 // A pendingAnswer is the ack, nak or termination of a delivery's message.
 type pendingAnswer struct {
@@ -177,14 +186,18 @@ func (w *outcomeWriter) collect(room int) (gathered map[batchKey]*batch, open bo
 	size, n, before := 0, 0, 0
 	began := time.Now()
 	defer func() { w.gatherer.Add(time.Now(), n) }()
-	wait := outcomeWait
+	needed := alwaysWaits
 	if w.gatherer.Gathers(began) {
+		needed = waitsUnderLoad
+	}
+	wait := outcomeWait
+	if first.patience >= needed {
 		wait = maxOutcomeWait
 	}
 	tick := time.NewTicker(wait)
 	defer tick.Stop()
 	add := func(s settlement) {
-		if !s.mayWait && wait != outcomeWait {
+		if s.patience < needed && wait != outcomeWait {
 			wait = outcomeWait
 			before = n
 			tick.Reset(wait)

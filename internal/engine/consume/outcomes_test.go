@@ -55,15 +55,16 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 
 func TestPlainSuccessesGatherUnderSteadyLoad(t *testing.T) {
 	for name, c := range map[string]struct {
-		every   time.Duration
-		mayWait func(i int) bool
-		least   int // batches for 400 outcomes
-		most    int
+		every    time.Duration
+		patience func(i int) patience
+		least    int // batches for 400 outcomes
+		most     int
 	}{
-		"rare":             {30 * time.Millisecond, func(int) bool { return true }, 400, 400},
-		"steady":           {2600 * time.Microsecond, func(int) bool { return true }, 36, 37}, // half of them before the load counts as steady
-		"failures in turn": {2600 * time.Microsecond, func(i int) bool { return i%4 > 0 }, 95, 200},
-		"ordered":          {2600 * time.Microsecond, func(int) bool { return false }, 200, 200},
+		"rare":             {30 * time.Millisecond, func(int) patience { return waitsUnderLoad }, 400, 400},
+		"steady":           {2600 * time.Microsecond, func(int) patience { return waitsUnderLoad }, 36, 37}, // half of them before the load counts as steady
+		"failures in turn": {2600 * time.Microsecond, func(i int) patience { return min(patience(i%4), waitsUnderLoad) }, 95, 200},
+		"ordered":          {2600 * time.Microsecond, func(int) patience { return neverWaits }, 200, 200},
+		"rare, of flows":   {30 * time.Millisecond, func(int) patience { return alwaysWaits }, 200, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -71,7 +72,7 @@ func TestPlainSuccessesGatherUnderSteadyLoad(t *testing.T) {
 				go func() {
 					defer close(w.queue)
 					for i := range 400 {
-						w.queue <- settlement{source: "outbox", mayWait: c.mayWait(i)}
+						w.queue <- settlement{source: "outbox", patience: c.patience(i)}
 						time.Sleep(c.every)
 					}
 				}()

@@ -71,8 +71,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		o.Duration = took
 		o.Message = bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
-		mayWait := d.ordered == nil && len(d.event.Payload) <= maxWaitingPayload && !d.r.fewAcksPending.Load() && d.r.sub.Budget == nil
-		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack, mayWait: mayWait})
+		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack, patience: d.patience()})
 		return
 	case handlers.Err() != nil:
 		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.
@@ -393,6 +392,18 @@ func (d *delivery) finish(ctx context.Context, s settlement) {
 	if !d.r.pool.outcomes.add(ctx, s) {
 		d.r.slots.forget(d)
 	}
+}
+
+// patience returns the patience of a plain success.
+func (d *delivery) patience() patience {
+	switch {
+	case d.ordered != nil || len(d.event.Payload) > maxWaitingPayload || d.r.fewAcksPending.Load() || d.r.sub.Budget != nil:
+		return neverWaits
+	case d.event.Headers[sibling.FlowKeyHeader] != "" && d.r.sub.database(&d.event) != nil:
+		// A flow goes on when the handler commits, and the inbox stops a repeat.
+		return alwaysWaits
+	}
+	return waitsUnderLoad
 }
 
 // onceInboxName returns the name of the inbox in which the relay can verify the delivery's success, or "" if there is

@@ -59,6 +59,9 @@ type Connection interface {
 // not send this header.
 const InboxHeader = "Mesh-Inbox"
 
+// FlowKeyHeader marks the requests, undos and answers of flows.
+const FlowKeyHeader = "flow-key"
+
 // NoInbox is the value of [InboxHeader] for handlers that use neither outbox.Once nor outbox.FirstDelivery.
 const NoInbox = "none"
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"jetmesh/internal/engine/sibling"
 )
 
 // The types of the events for a flow's consumer, and the headers of requests. Participants in other languages depend on
@@ -20,7 +22,7 @@ const (
 	TypeSkipped     = "flow.skipped"  // an operator has skipped a reply or an awaited event
 	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
 
-	HeaderKey     = "flow-key" // also in replies
+	HeaderKey     = sibling.FlowKeyHeader // also in replies
 	HeaderOp      = "flow-op"
 	HeaderReplyTo = "flow-reply-to"
 	HeaderExpires = "flow-expires"

@@ -88,7 +88,7 @@ func (t *topics) Commit(ctx context.Context, batch *pgx.Batch) error {
 // Arrived wakes the reader and adds the published events to the arrival rate, which decides between NOTIFY and polling.
 func (t *topics) Arrived(numbered int) {
 	t.s.wake.published.Add(int64(numbered))
-	t.s.wake.signal()
+	t.s.wake.signalNewRows()
 }
 
 func (t *topics) PollPause() (time.Duration, bool) { return t.s.wake.copyPause() }

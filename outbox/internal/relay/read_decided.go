@@ -39,13 +39,14 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 		if err := r.send(ctx, due); err != nil {
 			return false, err
 		}
+		step.wanted = len(due) > 0 // more may have become due meanwhile
 		found = found || more || len(due) > 0
 	}
 	return found, nil
 }
 
-// The reader scans for replays and retries at every wake-up, but at most once per replayScanPause. A relay that polls
-// wakes constantly, so it pauses longer, up to busyScanPause.
+// The reader scans for replays and retries at every wake-up that may be for one, but at most once per replayScanPause.
+// A relay that polls wakes constantly, so it pauses longer, up to busyScanPause.
 const (
 	replayScanPause = 50 * time.Millisecond
 	busyScanPause   = 200 * time.Millisecond
@@ -55,12 +56,12 @@ const (
 // may not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it
 // finds nothing, it takes at most a tenth of the time.
 type statusScan struct {
-	from    int64         // last seq read; 0 at the start of a pass
-	took    time.Duration // query time spent in this pass
-	before  time.Duration // the same for the previous pass
-	found   bool          // this pass has found due rows
-	next    time.Time     // earliest start of the next pass
-	skipped bool          // the latest step did not run, because the pause was not over
+	from   int64         // last seq read; 0 at the start of a pass
+	took   time.Duration // query time spent in this pass
+	before time.Duration // the same for the previous pass
+	found  bool          // this pass has found due rows
+	next   time.Time     // earliest start of the next pass
+	wanted bool          // the next pass starts as soon as the pause is over
 }
 
 // endPass starts the pause after a pass. The quicker of the last two passes sets its length, since one pass may only
@@ -104,14 +105,20 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 		pause = min(busyScanPause, max(r.cfg.PollInterval, pause))
 	}
 	probePause := min(r.cfg.PollInterval, maxProbeInterval) / 2 // shorter than the probe's interval
+	// Nothing announces that a retry is due, and the scan is cheap in a round trip that is made anyway.
+	if r.wake.mayHaveReplays() || !began.Before(r.redeliver.next) {
+		r.replays.wanted = true
+		r.retries.wanted = true
+	}
+	r.republish.wanted = true
+	r.redeliver.wanted = true
 	for _, c := range []*scanStep{
 		{statusScan: &r.replays, state: store.TrackReplay, pause: pause},
 		{statusScan: &r.retries, state: store.TrackRetry, pause: pause},
 		{statusScan: &r.republish, state: store.TrackRepublish, pause: probePause},
 		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: probePause},
 	} {
-		c.skipped = c.from == 0 && began.Before(c.next)
-		if !c.skipped {
+		if c.from > 0 || c.wanted && !began.Before(c.next) {
 			steps = append(steps, c)
 		}
 	}

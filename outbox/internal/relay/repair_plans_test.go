@@ -5,13 +5,11 @@ package relay
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
@@ -45,14 +43,10 @@ func (n planNode) mostRows() float64 {
 // countRows returns a pool that adds up the rows that its statements look at.
 func countRows(t *testing.T, pool *pgxpool.Pool) (*pgxpool.Pool, *atomic.Int64) {
 	var rows atomic.Int64
-	return pgtest.Reopen(t, pool, func(c *pgx.ConnConfig) {
-		c.RuntimeParams["options"] = "-c session_preload_libraries=auto_explain -c auto_explain.log_min_duration=0 -c auto_explain.log_analyze=on " +
-			"-c auto_explain.log_timing=off -c auto_explain.log_format=json -c auto_explain.log_level=notice"
-		c.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-			var explained struct{ Plan planNode }
-			if _, plan, ok := strings.Cut(n.Message, "plan:"); ok && json.Unmarshal([]byte(plan), &explained) == nil {
-				rows.Add(int64(explained.Plan.mostRows()))
-			}
+	return pgtest.Explaining(t, pool, func(text []byte) {
+		var explained struct{ Plan planNode }
+		if json.Unmarshal(text, &explained) == nil {
+			rows.Add(int64(explained.Plan.mostRows()))
 		}
 	}), &rows
 }

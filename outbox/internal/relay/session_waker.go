@@ -33,6 +33,7 @@ type waker struct {
 	notified  retry.Signal
 	topics    *topiclog.Log
 	published atomic.Int64 // events that were numbered since the latest read
+	anything  atomic.Bool  // a wake-up since the latest scan may have been for something other than new rows
 
 	lastNotified, lastChecked time.Time // only listen uses them
 
@@ -107,9 +108,12 @@ func (w *waker) listen(ctx context.Context, length time.Duration) error {
 		if err != nil {
 			return err
 		}
-		if notification.Payload == store.PublishedNotice {
+		switch notification.Payload {
+		case store.PublishedNotice:
 			w.topics.Notify()
-		} else {
+		case store.WrittenNotice:
+			w.signalNewRows()
+		default:
 			w.signal()
 		}
 		now := time.Now()
@@ -147,7 +151,17 @@ func (w *waker) commitsAreQueued(ctx context.Context) bool {
 	return w.listener.QueryRow(ctx, countQueued).Scan(&n) == nil && n >= traffic.LongQueue
 }
 
-func (w *waker) signal() { w.notified.Send() }
+// signal wakes the reader to look for any kind of work.
+func (w *waker) signal() {
+	w.anything.Store(true)
+	w.notified.Send()
+}
+
+// signalNewRows wakes the reader, and spares it the scan for replays.
+func (w *waker) signalNewRows() { w.notified.Send() }
+
+// mayHaveReplays reports whether a replay may have committed since the last call. Nobody notifies a relay that polls.
+func (w *waker) mayHaveReplays() bool { return w.anything.Swap(false) || w.polls() }
 
 // recordArrivals counts the written events of the latest read, and the events that were published meanwhile.
 func (w *waker) recordArrivals(ctx context.Context, written int, more bool) error {
@@ -209,6 +223,7 @@ const (
 func (w *waker) wait(ctx context.Context, maxWait time.Duration) (waitEnd, error) {
 	pause, err := w.nextPause(ctx)
 	if pause == 0 { // until now, writers did not notify
+		w.anything.Store(true)
 		return woken, err
 	}
 	pause = min(pause, maxWait)
@@ -218,6 +233,7 @@ func (w *waker) wait(ctx context.Context, maxWait time.Duration) (waitEnd, error
 	case pause == w.cfg.PollInterval && !w.polls():
 		return rested, nil
 	}
+	w.anything.Store(true)
 	return polled, nil
 }
 

@@ -70,6 +70,13 @@ from (select unnest($1::bigint[]), unnest($2::uuid[]), unnest($3::timestamptz[])
 	as u (seq, id, started_at, duration_ms, stream_seq, published_at, instance)
 where o.seq = u.seq and case when o.id = u.id then o.status = 'pending' and o.generation = 0 end`
 
+// settleFewFirstSuccesses is for up to fewOutcomes rows, for which planning takes longer than the update. So it keeps
+// its plan. Without the added condition, a plan made for an empty table would read every row.
+const (
+	settleFewFirstSuccesses = settleFirstSuccesses + ` and o.seq = any($1)`
+	fewOutcomes             = 16 // that plan may compare each row with each outcome
+)
+
 // logAttempts adds attempts to the delivery log. It skips purged events, and omits the error text of erased events.
 const logAttempts = `
 insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
@@ -235,11 +242,16 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	if update == settleRows && rows.allFirstSuccesses() {
 		seqs = s.publisher.seqsOf(rows.ids)
 	}
-	if seqs != nil {
+	alone := len(failed.ids)+len(working.ids)+len(commands.ids)+len(preSessionSuccesses) == 0
+	switch {
+	case seqs == nil:
+		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
+	case len(seqs) <= fewOutcomes && alone: // the statements below must not keep their plans
+		batch.Queue(forceGenericPlan)
+		batch.Queue(s.cfg.Schema.SQL(settleFewFirstSuccesses), rows.firstSuccessArgs(seqs)...).Exec(count)
+	default:
 		batch.Queue(forceIndexScans)
 		batch.Queue(s.cfg.Schema.SQL(settleFirstSuccesses), rows.firstSuccessArgs(seqs)...).Exec(count)
-	} else {
-		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 	}
 	if len(failed.ids) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(logAttempts), failed.args()...)

@@ -27,5 +27,9 @@ func (s Schema) SQL(statement string) string {
 // Channel returns the notification channel on which a sleeping relay listens.
 func (s Schema) Channel() string { return string(s) + "_outbox" }
 
-// PublishedNotice is the payload of a notification about published events. For written events it is empty.
-const PublishedNotice = "published"
+// The payloads of notifications. Any other may also announce a replay: it is empty for a replay, for the SQL function
+// write, and for a writer before release 0.7.
+const (
+	PublishedNotice = "published"
+	WrittenNotice   = "written"
+)

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/testkit/fixture"
 )
@@ -150,6 +151,54 @@ func TestRelayReadsNoMoreOfALargeTableThanItNeeds(t *testing.T) {
 		if n := plans[0].Plan.reads(); n > most {
 			t.Errorf("%v rows were read by: %s", n, last.sql)
 		}
+	}
+}
+
+// The test above makes new plans. This one watches those that a running relay has kept, whichever statements have one.
+func TestRelayThatBeganWithAnEmptyTableReadsFewRowsOfALargeOne(t *testing.T) {
+	t.Parallel()
+	const settled = 5000
+	env := meshtest.New(t)
+	exec(t, env, `alter table mesh.outbox set (autovacuum_enabled = false)`)
+	exec(t, env, `vacuum analyze mesh.outbox`)
+	var mu sync.Mutex
+	reads := map[string]float64{} // the most of one call, by statement
+	explaining := *env
+	explaining.Pool = pgtest.Explaining(t, env.Pool, func(explained []byte) {
+		var call struct {
+			Statement string `json:"Query Text"`
+			Plan      plan
+		}
+		if err := json.Unmarshal(explained, &call); err != nil {
+			t.Error(err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		reads[call.Statement] = max(reads[call.Statement], call.Plan.reads())
+	})
+	explaining.Relay(outbox.RelayConfig{BatchSize: 50})
+	env.Handle(new(fixture.Sink).On("orders"))
+	send := func() {
+		for range 20 {
+			env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+		}
+	}
+	send()
+	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status)
+		select gen_random_uuid(), 'orders', 'order.created', 'order', '', '{}', 'application/json', '', 'dispatched' from generate_series(1, $1)`, settled)
+	send()
+
+	mu.Lock()
+	defer mu.Unlock()
+	settles := false
+	for statement, n := range reads {
+		settles = settles || strings.Contains(statement, "status = 'dispatched', tracked_status = null")
+		if n > 1001 && !strings.Contains(statement, "tracked as (") { // the sweep and the search for stranded rows must pass every row
+			t.Errorf("%v rows were read by: %s", n, statement)
+		}
+	}
+	if !settles {
+		t.Errorf("the statement that settles first successes is not among the %d that were explained", len(reads))
 	}
 }
 
