@@ -22,7 +22,7 @@ import (
 
 // The relay is of release 0.1 throughout, and so are most processes of the service.
 func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
-	first, _, _, _, _, this, _ := buildReleases(t)
+	first, _, _, _, _, _, this, _ := buildReleases(t)
 	d := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
 	urls := []string{"--database-url", d.db.URL("relay"), "--nats-url", d.nats.URL(mesh.RoleAdmin)}
 	jetmesh := func(code int, want string, args ...string) {

@@ -127,6 +127,34 @@ func (c *company) deploy(r release, s *site) {
 	}
 }
 
+// roll deploys a release everywhere, and lets it finish the orders that were held under the one before.
+func (c *company) roll(r release) {
+	c.t.Helper()
+	c.t.Log("roll to", r.name)
+	before := c.lastOrder()
+	for _, s := range c.sites() {
+		c.mustRun(r, s, "migrate", "validate")
+		c.deploy(r, s)
+	}
+	c.awaitOrders(20)
+
+	c.holdAbove(before)
+	open := fmt.Sprintf(`select count(*) from orders where id <= %d and status = ''`, before)
+	orders := c.number(c.shop, fmt.Sprintf(`select count(*) from orders where id <= %d`, before))
+	points := fmt.Sprintf(`select count(*) from points where id <= %d`, before)
+	meshtest.Await(c.t, "the held orders of the last release to end", func() bool {
+		return c.number(c.shop, open) == 0 && c.number(c.bank, points) >= orders
+	})
+}
+
+func (c *company) requireFlowsWent(from, to release) {
+	c.t.Helper()
+	query := fmt.Sprintf(`select count(*) from orders where id %% 5 = 0 and started_by = '%s' and ended_by = '%s'`, from.name, to.name)
+	if c.number(c.shop, query) == 0 {
+		c.t.Errorf("no open flow went from %s to %s", from.name, to.name)
+	}
+}
+
 func (c *company) replace(p **deployed, r release, s *site, program string, args []string, ready string) {
 	c.t.Helper()
 	if *p != nil {

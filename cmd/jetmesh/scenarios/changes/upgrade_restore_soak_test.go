@@ -3,8 +3,8 @@
 package changes
 
 import (
-	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -16,39 +16,16 @@ func TestSoakUpgradeBackForwardAndRestoreOnACluster(t *testing.T) {
 	fifth := buildRelease(t, "fifth", checkOut(t, fifthReleaseCommit, "shop"), "shop")
 	this := buildRelease(t, "this", moduleDir(t), "shop")
 	c := newCompany(t, fifth)
-	roll := func(r release) {
-		t.Helper()
-		t.Log("roll to", r.name)
-		before := c.lastOrder()
-		for _, s := range c.sites() {
-			c.mustRun(r, s, "migrate", "validate")
-			c.deploy(r, s)
-		}
-		c.awaitOrders(20)
-
-		c.holdAbove(before)
-		open := fmt.Sprintf(`select count(*) from orders where id <= %d and status = ''`, before)
-		orders := c.number(c.shop, fmt.Sprintf(`select count(*) from orders where id <= %d`, before))
-		points := fmt.Sprintf(`select count(*) from points where id <= %d`, before)
-		meshtest.Await(t, "the held orders of the last release to end", func() bool {
-			return c.number(c.shop, open) == 0 && c.number(c.bank, points) >= orders
-		})
-	}
-
-	roll(fifth)
+	c.roll(fifth)
 	dump := filepath.Join(t.TempDir(), "dump")
 	c.postgresTool("pg_dump", "-Fc", "-f", dump, c.bank.url())
 	c.migrate(this)
 	c.awaitOrders(5)
-	roll(this)
-	roll(fifth)
-	roll(this)
-	for _, way := range [][2]string{{"fifth", "this"}, {"this", "fifth"}} {
-		query := fmt.Sprintf(`select count(*) from orders where id %% 5 = 0 and started_by = '%s' and ended_by = '%s'`, way[0], way[1])
-		if c.number(c.shop, query) == 0 {
-			t.Errorf("no open flow went from %s to %s", way[0], way[1])
-		}
-	}
+	c.roll(this)
+	c.roll(fifth)
+	c.roll(this)
+	c.requireFlowsWent(fifth, this)
+	c.requireFlowsWent(this, fifth)
 	if c.number(c.bank, `select count(distinct given_by) from points where attempt > 1`) != 2 {
 		t.Error("one of the releases finished no retry")
 	}
@@ -75,4 +52,30 @@ func TestSoakUpgradeBackForwardAndRestoreOnACluster(t *testing.T) {
 		}
 		return code == exitOK
 	})
+}
+
+// The services go from 0.6 to this release, adopt its defaults, go straight back to 0.6, and forward again.
+func TestSoakUpgradeAdoptDefaultsAndGoBackOnACluster(t *testing.T) {
+	sixth := buildRelease(t, "sixth", checkOut(t, sixthReleaseCommit, "shop"), "shop")
+	this := buildRelease(t, "this", moduleDir(t), "shop")
+	adopted := buildRelease(t, "adopted", moduleDir(t), "shop", "-tags", "defaults")
+	c := newCompany(t, sixth)
+	c.roll(sixth)
+	c.migrate(this)
+	c.awaitOrders(5)
+	for _, r := range []release{this, adopted, sixth, adopted} {
+		c.roll(r)
+		out, _ := c.jetmesh(this, c.bank, "subs", "show", "points", "--admin-url", "http://"+c.bank.adminAddresses[0])
+		if retriesLong := strings.Contains(out, "23h"); retriesLong != (r == adopted) {
+			t.Errorf("under %s, the subscriber has the wrong settings:\n%s", r.name, out)
+		}
+	}
+	c.requireFlowsWent(sixth, this)
+	c.requireFlowsWent(this, adopted)
+	c.requireFlowsWent(adopted, sixth)
+	c.requireFlowsWent(sixth, adopted)
+	if c.number(c.bank, `select count(distinct given_by) from points where attempt > 1`) != 3 {
+		t.Error("one of the builds finished no retry")
+	}
+	c.closeBooks(adopted)
 }

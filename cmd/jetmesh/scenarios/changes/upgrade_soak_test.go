@@ -26,6 +26,7 @@ const (
 	thirdReleaseCommit  = "99bdc527be2d3940d29bcdd6ed6145930c5a57c4"
 	fourthReleaseCommit = "76532cf26353a8bb2fd289193c7668c04e3691f4"
 	fifthReleaseCommit  = "02360d772b611aa39a026c365d4c6bf4d7dcc32e"
+	sixthReleaseCommit  = "73553be1f014872711f4e659d157b917edfa9fa6"
 )
 
 // A release is a folder with jetmesh and a program of testdata.
@@ -71,8 +72,8 @@ func buildRelease(t *testing.T, name, source, program string, flags ...string) r
 	return r
 }
 
-// buildReleases builds 0.1 to 0.5 out of the repository's history, the working tree, and a copy of it with one more migration.
-func buildReleases(t *testing.T) (first, second, third, fourth, fifth, this, later release) {
+// buildReleases builds 0.1 to 0.6 out of the repository's history, the working tree, and a copy of it with one more migration.
+func buildReleases(t *testing.T) (first, second, third, fourth, fifth, sixth, this, later release) {
 	t.Helper()
 	module, temp := moduleDir(t), t.TempDir()
 	migrations := filepath.Join(module, "outbox", "migrations")
@@ -105,7 +106,7 @@ func buildReleases(t *testing.T) (first, second, third, fourth, fifth, this, lat
 		return buildRelease(t, name, checkOut(t, commit, "service"), "service")
 	}
 	return released("first", firstReleaseCommit), released("second", secondReleaseCommit), released("third", thirdReleaseCommit),
-		released("fourth", fourthReleaseCommit), released("fifth", fifthReleaseCommit),
+		released("fourth", fourthReleaseCommit), released("fifth", fifthReleaseCommit), released("sixth", sixthReleaseCommit),
 		buildRelease(t, "this", module, "service"), buildRelease(t, "later", module, "service", "-overlay", overlayPath)
 }
 
@@ -211,7 +212,7 @@ func (d *deployment) roll(r release) {
 // Events flow while programs are upgraded from 0.1 to this release, and rolled back again, on a schema that the
 // newest one has migrated. None is lost, none has its effect twice, and no program refuses to work.
 func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
-	first, second, third, fourth, fifth, this, later := buildReleases(t)
+	first, second, third, fourth, fifth, sixth, this, later := buildReleases(t)
 	d := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
 	jetmesh := func(r release, args ...string) {
 		t.Helper()
@@ -244,17 +245,20 @@ func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
 	migrate(fifth, "up")
 	topology(fifth)
 	d.roll(fifth)
+	migrate(sixth, "up")
+	topology(sixth)
+	d.roll(sixth)
 	migrate(this, "up")
 	topology(this)
 	d.flow()
 	migrate(later, "up")
 	d.flow()
-	for _, r := range []release{first, second, third, fourth, fifth, this, later} {
+	for _, r := range []release{first, second, third, fourth, fifth, sixth, this, later} {
 		migrate(r, "validate")
 		migrate(r, "up")
 		topology(r)
 	}
-	for _, r := range []release{this, fifth, this, fourth, this, third, this, second, this, first, later, this, first} {
+	for _, r := range []release{this, sixth, this, fifth, this, fourth, this, third, this, second, this, first, later, this, first} {
 		t.Log("roll to", r.name)
 		d.roll(r)
 	}
@@ -289,7 +293,8 @@ func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
 	}
 	t.Logf("%d events: %v", written, ways)
 	for _, way := range []string{"first to this", "this to first", "second to this", "this to second", "third to this", "this to third",
-		"fourth to this", "this to fourth", "fifth to this", "this to fifth", "first to later", "later to first", "this to later", "later to this"} {
+		"fourth to this", "this to fourth", "fifth to this", "this to fifth", "sixth to this", "this to sixth",
+		"first to later", "later to first", "this to later", "later to this"} {
 		if ways[way] == 0 {
 			t.Errorf("no event went from %s", way)
 		}

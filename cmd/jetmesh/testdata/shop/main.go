@@ -34,6 +34,9 @@ var (
 	isClosed  = flag.Bool("closed", false, "take no new orders")
 )
 
+// adoptDefaults is replaced in a build with the tag "defaults".
+var adoptDefaults = func(*service.Config) {}
+
 type order struct{ ID int }
 
 var (
@@ -73,6 +76,7 @@ func run(name string) error {
 		cfg.Subscriptions = []mesh.Subscription{flows.Subscription()}
 		go sell(ctx, box, flows)
 	}
+	adoptDefaults(&cfg)
 	s, err := service.New(cfg)
 	if err != nil {
 		return err
