@@ -98,7 +98,7 @@ const (
 func (s *merged) addBatches(other Subscription) error {
 	if !other.takesBatch {
 		if other.BatchSize != 0 || other.BatchWait != 0 {
-			return check.Errorf("batchSize", "and batchWait of subscription %s are for handlers made with HandleBatch", s.Name)
+			return check.Errorf("batchSize", "and batchWait of subscriber %s are for handlers made with HandleBatch", s.Name)
 		}
 		return nil
 	}
@@ -123,11 +123,11 @@ func (s *merged) completeBatches() error {
 	var errs []error
 	b.Wait = cmp.Or(b.Wait, defaultBatchWait)
 	if b.Wait < 0 || b.Wait > maxBatchWait {
-		errs = append(errs, check.Errorf("batchWait", "of subscription %s must be positive, at most %s, not %s", s.Name, maxBatchWait, b.Wait))
+		errs = append(errs, check.Errorf("batchWait", "of subscriber %s must be positive, at most %s, not %s", s.Name, maxBatchWait, b.Wait))
 	}
 	b.Size = cmp.Or(b.Size, defaultBatchSize)
 	if b.Size < 0 || b.Size > maxConcurrency {
-		return errors.Join(append(errs, check.Errorf("batchSize", "of subscription %s must be between 1 and 10,000, not %d", s.Name, b.Size))...)
+		return errors.Join(append(errs, check.Errorf("batchSize", "of subscriber %s must be between 1 and 10,000, not %d", s.Name, b.Size))...)
 	}
 	if limit := s.Limit.Concurrency; limit > 0 { // a larger batch could never fill
 		b.Size = min(b.Size, limit)
@@ -136,7 +136,7 @@ func (s *merged) completeBatches() error {
 	switch {
 	case b.Calls < 0 || b.Calls > maxConcurrency: // complete reports it
 	case b.Calls*b.Size > maxConcurrency:
-		errs = append(errs, check.Errorf("concurrency", "of subscription %s times its batchSize must be at most 10,000, not %d × %d: lower one of them", s.Name, b.Calls, b.Size))
+		errs = append(errs, check.Errorf("concurrency", "of subscriber %s times its batchSize must be at most 10,000, not %d × %d: lower one of them", s.Name, b.Calls, b.Size))
 	default:
 		s.Concurrency = b.Calls * b.Size
 	}

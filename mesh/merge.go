@@ -109,21 +109,21 @@ func (s *merged) add(other Subscription) error {
 	maps.Copy(s.Databases, other.databases)
 	errs = append(errs, s.addTopics(other), s.addBatches(other))
 	if other.reads == nil && !other.Payloads.isZero() {
-		errs = append(errs, check.Errorf("payloads", "of subscription %s are for typed handlers: a raw handler decodes by itself", s.Name))
+		errs = append(errs, check.Errorf("payloads", "of subscriber %s are for typed handlers: a raw handler decodes by itself", s.Name))
 	}
 	if other.codec != nil && (other.Payloads.RefuseUnknown || other.Payloads.RequireFields) {
-		errs = append(errs, check.Errorf("payloads", "of subscription %s set RefuseUnknown or RequireFields, which apply only to JSON: "+
+		errs = append(errs, check.Errorf("payloads", "of subscriber %s set RefuseUnknown or RequireFields, which apply only to JSON: "+
 			"check the fields in the topic's codec", s.Name))
 	}
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
-		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
+		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscriber %s is for Upcast, which is not set", s.Name))
 	}
 	s.hasUserHandlers = s.hasUserHandlers || !other.builtIn
 	s.Title = cmp.Or(s.Title, other.Title)
 	s.Until = cmp.Or(s.Until, other.until)
 	s.Budget = cmp.Or(s.Budget, other.budget)
 	if other.MaxAttempts < 0 || other.MaxAttempts > 1000 {
-		errs = append(errs, check.Errorf("maxAttempts", "of subscription %s must be between 1 and 1000, not %d", s.Name, other.MaxAttempts))
+		errs = append(errs, check.Errorf("maxAttempts", "of subscriber %s must be between 1 and 1000, not %d", s.Name, other.MaxAttempts))
 	} else if other.MaxAttempts != 0 {
 		mergeSetting(&errs, s.Name, "maxAttempts", &s.MaxRetries, other.MaxAttempts)
 	} else {
@@ -149,7 +149,7 @@ func (s *merged) addTopics(other Subscription) error {
 	var errs []error
 	for r, from := range other.topics {
 		if other.tap {
-			errs = append(errs, check.Errorf("tap", "%s cannot subscribe to %s: remove Tap and give the subscriber a consumer of its own, "+
+			errs = append(errs, check.Errorf("tap", "%s cannot subscribe to %s: remove Tap and give the subscriber a name of its own, "+
 				"or tap a subscriber's copies with Topic.For", s.Name, r.EventType))
 		}
 		if have, known := s.Topics[r]; known && have != from {
@@ -170,7 +170,7 @@ func mergeSetting[T comparable](errs *[]error, name, field string, have *T, want
 	case *have == zero:
 		*have = want
 	default:
-		*errs = append(*errs, check.Errorf(field, "of subscription %s is set twice, to %v and to %v", name, *have, want))
+		*errs = append(*errs, check.Errorf(field, "of subscriber %s is set twice, to %v and to %v", name, *have, want))
 	}
 }
 
@@ -181,7 +181,7 @@ func (s *merged) complete() error {
 	errs := []error{s.completeBatches()}
 	require := func(ok bool, field, want string, got any) {
 		if !ok {
-			errs = append(errs, check.Errorf(field, "of subscription %s must be %s, not %v", s.Name, want, got))
+			errs = append(errs, check.Errorf(field, "of subscriber %s must be %s, not %v", s.Name, want, got))
 		}
 	}
 	s.MaxRetries = cmp.Or(s.MaxRetries, bounds.DefaultMaxRetries)
@@ -203,7 +203,7 @@ func (s *merged) complete() error {
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
 	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap (default 10m) between the base and 1000h", s.Backoff)
-	require(s.Tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
+	require(s.Tap || s.Start == Start{}, "start", "unset, since only a tap has a Start", s.Start)
 	require(!s.HoldOnFailure || !s.Tap, "holdOnFailure", "false, since a tap has no rows in which events could wait", true)
 	require(!s.HoldOnFailure || s.Ordered, "ordered", "true if HoldOnFailure is set", false)
 	require(s.FairBy == "" || !s.Tap, "fairBy", "empty, since a tap has no rows in which events could wait", s.FairBy)

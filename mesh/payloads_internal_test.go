@@ -93,7 +93,7 @@ func TestPayloadRulesAreForTypedHandlers(t *testing.T) {
 	typed := On("bills", "bill.sent", func(context.Context, Delivery[orderPlaced]) error { return nil })
 	typed.Payloads.VersionHeader = "x-version"
 	_, err := merge([]Subscription{raw, typed}, defaults.Values{})
-	if err == nil || !strings.Contains(err.Error(), "payloads of subscription orders") || !strings.Contains(err.Error(), "payloads.versionHeader of subscription bills") {
+	if err == nil || !strings.Contains(err.Error(), "payloads of subscriber orders") || !strings.Contains(err.Error(), "payloads.versionHeader of subscriber bills") {
 		t.Errorf("error %v", err)
 	}
 }

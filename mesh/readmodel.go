@@ -34,7 +34,7 @@ func (m *readModel) attach(subs []*consume.Subscription) error {
 		case r.Consumer != m.consumer:
 		case db == nil:
 			errs = append(errs, check.Errorf("handler", "for %s %s would repeat its effects in a rebuild: make it with outbox.Handle, "+
-				"or give it a consumer without OnReset", r.Consumer, r.EventType))
+				"or give it a subscriber without OnReset", r.Consumer, r.EventType))
 		default:
 			m.model.Guard(db)
 		}

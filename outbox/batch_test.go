@@ -110,13 +110,13 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 	t.Parallel()
 	batched := mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Batch[int]) error { return nil })
 	for want, change := range map[string]func(*mesh.Subscription){
-		"batchSize of subscription orders must be between": func(s *mesh.Subscription) { s.BatchSize = -1 },
-		"batchWait of subscription orders must be":         func(s *mesh.Subscription) { s.BatchWait = time.Minute },
+		"batchSize of subscriber orders must be between": func(s *mesh.Subscription) { s.BatchSize = -1 },
+		"batchWait of subscriber orders must be":         func(s *mesh.Subscription) { s.BatchWait = time.Minute },
 		"not 16 × 1000: lower one of them": func(s *mesh.Subscription) {
 			s.BatchSize = 1000
 			s.Concurrency = 16
 		},
-		"concurrency of subscription orders must be": func(s *mesh.Subscription) { s.Concurrency = -1 },
+		"concurrency of subscriber orders must be": func(s *mesh.Subscription) { s.Concurrency = -1 },
 		"handler for orders order.created is nil":    func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
 		"are for handlers made with HandleBatch": func(s *mesh.Subscription) {
 			*s = fixture.InFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))

@@ -454,7 +454,7 @@ func TestMaxAttemptsCountsTheFirstAttempt(t *testing.T) {
 	for attempts, want := range map[int]string{2: "", 3: "is set twice, to 2 and to 3", -1: "must be between 1 and 1000, not -1"} {
 		sub.MaxAttempts = attempts
 		err := meshaccess.Private.Check([]mesh.Subscription{other, sub})
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), "maxAttempts of subscription orders "+want) {
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), "maxAttempts of subscriber orders "+want) {
 			t.Errorf("with %d attempts got %v, want %q", attempts, err, want)
 		}
 	}

@@ -59,7 +59,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	}
 	switch {
 	case errors.Is(err, mesh.ErrNoSubscription) || err == nil && !s.Exists():
-		return refuse("", fmt.Sprintf("the dead letter's subscription %s no longer exists: start it, or discard the dead letter", letter.Subscription))
+		return refuse("", fmt.Sprintf("the dead letter's subscriber %s no longer exists: start it, or discard the dead letter", letter.Subscription))
 	case err != nil:
 		return DeadReplay{}, err
 	case letter.ErrorCode == mesh.CodeMalformed || letter.Consumer == "":

@@ -180,7 +180,7 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 	}
 	if errors.Is(err, errNoOwner) {
 		return &StateError{Op: OpReplay, EventID: r.ID, Status: r.row.Status,
-			Reason: fmt.Sprintf("no subscription owns consumer %s any more: start one, or skip the event", r.row.Consumer)}
+			Reason: fmt.Sprintf("subscriber %s has no handler any more: start its service, or skip the event", r.row.Consumer)}
 	}
 	return err
 }

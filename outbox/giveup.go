@@ -109,7 +109,7 @@ from looked`
 func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
 	d := o.database()
 	if u.Consumer == "" {
-		return done, &mesh.FieldError{Field: "consumer", Reason: "is missing: name the consumer to give up"}
+		return done, &mesh.FieldError{Field: "consumer", Reason: "is missing: name the subscriber to give up"}
 	}
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err

@@ -34,7 +34,7 @@ var outboxTarget = &insertTarget{
 	one: insertOne, many: insert, scheduled: insertScheduled, debounced: debounceOne,
 	delivered: func(e *mesh.Event) (*mesh.Event, error) {
 		if e.Consumer == "" && e.Type != "" {
-			return e, errors.Join(e.Validate(), errors.New("an event without a consumer is for Publish; to write it, use the topic's For(consumer).New"))
+			return e, errors.Join(e.Validate(), errors.New("an event without a subscriber is for Publish; to write it, use the topic's For(subscriber).New"))
 		}
 		return e, nil
 	},

@@ -114,7 +114,7 @@ func (s *Server) watchOtherService(ctx context.Context) (stop func()) {
 		if err != nil || len(idle) == 0 {
 			return ""
 		}
-		return fmt.Sprintf("it waits for the instance at %s, which does not run its subscriptions: %s", holder, strings.Join(idle, ", "))
+		return fmt.Sprintf("it waits for the instance at %s, which does not run its subscribers: %s", holder, strings.Join(idle, ", "))
 	})
 }
 

@@ -26,7 +26,7 @@ func (s *Server) watchOtherSchemas(ctx context.Context, m *mesh.Mesh) (stop func
 		defer cancel()
 		asked := map[any]bool{}
 		for _, sub := range s.cfg.Subscriptions {
-			user := "subscription " + sub.Name
+			user := "subscriber " + sub.Name
 			if meshaccess.Private.IsTask(sub) {
 				user = "Recur"
 			}

@@ -20,7 +20,7 @@ func TestOverviewNamesAClientOnAnotherSchema(t *testing.T) {
 	handle := func(box outbox.Client[pgx.Tx], consumer string) mesh.Subscription {
 		return outbox.Handle(box, OrderPlaced.Subscriber(consumer, mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[Order]) error { return nil })
 	}
-	for _, user := range []string{"subscription ledger", "Recur"} {
+	for _, user := range []string{"subscriber ledger", "Recur"} {
 		t.Run(user, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
@@ -63,12 +63,12 @@ func TestOverviewNamesAClientOnAnotherSchema(t *testing.T) {
 			handle(box.WithSchema("bikes"), "own"), handle(box.WithSchema("notes"), "noted"), handle(box.WithSchema("relayed"), "relayed"), handle(box, "wrong"),
 		}})
 		bikes.ShortenPatience()
-		bikes.start().awaitActive().awaitOverview("subscription relayed has a client", true)
+		bikes.start().awaitActive().awaitOverview("subscriber relayed has a client", true)
 		relay, err := outbox.NewRelay(s.Pool, connect(t, bikes.variable("JETMESH_NATS_URL")), outbox.RelayConfig{Schema: "relayed", Logger: s.Log})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Run("relay", relay.Run)()
-		bikes.awaitOverview("subscription wrong has a client", true) // the first of the list is named
+		bikes.awaitOverview("subscriber wrong has a client", true) // the first of the list is named
 	})
 }

@@ -173,7 +173,7 @@ func TestOverviewNamesASecondServiceThatWaits(t *testing.T) {
 				i.ShortenPatience()
 				i.start().awaitReadyz(200, "waiting until")
 			}
-			const text = "does not run its subscriptions: mail"
+			const text = "does not run its subscribers: mail"
 			active.awaitOverview(text, true)
 			if replica.logged(`"level":"warn"`) {
 				t.Error("the replica has warned")

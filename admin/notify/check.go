@@ -89,9 +89,9 @@ func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 	alertsOnly := r.Source == SourceSubscriptionUnserved || r.Source == SourceRelayStalled
 	warn(len(r.Receivers) == 0, "The rule has no receiver, so nobody is notified. Add one.")
 	if r.Source == SourceSagaDead || r.Source == SourceRelayStalled {
-		warn(r.Consumer != "", r.Source+" has no consumer, so the rule matches nothing. Remove the consumer.")
+		warn(r.Consumer != "", r.Source+" has no subscriber, so the rule matches nothing. Remove the subscriber.")
 	} else {
-		warn(r.Consumer != "" && n.unknownConsumer(ctx, r.Consumer), fmt.Sprintf("No subscription or command has the consumer %q. Check the spelling.", r.Consumer))
+		warn(r.Consumer != "" && n.unknownConsumer(ctx, r.Consumer), fmt.Sprintf("No handler or command has the subscriber %q. Check the spelling.", r.Consumer))
 	}
 	warn(r.Type != "" && (alertsOnly || r.Source == SourceEndpointDisabled), r.Source+" has no type, so the rule matches nothing. Remove the type.")
 	warn((alertsOnly || r.Source == SourceOutboxUnhealthy) && has(func(to Receiver) bool { return !to.forPeople() }),

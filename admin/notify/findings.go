@@ -291,7 +291,7 @@ func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < subhealth.UnservedAfter,
 			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status pending --subscriber " + w.Consumer,
 			Cause: Cause{
-				Text: quantity.Grouped(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
+				Text: quantity.Grouped(int(w.Rows), "event") + " for a subscriber that no service handles", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
 				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),
 			},
 		})

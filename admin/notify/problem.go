@@ -41,12 +41,12 @@ func (r *Rule) selects(p *problem) bool {
 type alertWording struct{ unit, openTitle, resolvedTitle, othersName string }
 
 var alertWordings = map[string]alertWording{
-	SourceDispatchFailed:        {"event", "%[2]s exhausted in %[1]s", "%s has no exhausted events", "other consumers"},
-	SourceCommandFailed:         {"command", "%[2]s exhausted in %[1]s", "%s has no exhausted commands", "other consumers"},
+	SourceDispatchFailed:        {"event", "%[2]s exhausted in %[1]s", "%s has no exhausted events", "other subscribers"},
+	SourceCommandFailed:         {"command", "%[2]s exhausted in %[1]s", "%s has no exhausted commands", "other subscribers"},
 	SourceSagaDead:              {"saga", "%[2]s of %[1]s could not be undone", "%s has no dead sagas", "other sagas"},
 	SourceEndpointDisabled:      {"", "Webhooks to %[1]s are failing", "webhooks to %s no longer need attention", "other endpoints"},
-	SourceSubscriptionUnserved:  {"event", "No process is running %[1]s: %[2]s waiting", "events of %s no longer wait for a process", "other subscriptions"},
-	SourceSubscriptionUnhealthy: {"event", "%[1]s needs attention", "%s no longer needs attention", "other subscriptions"},
+	SourceSubscriptionUnserved:  {"event", "No process is running %[1]s: %[2]s waiting", "events of %s no longer wait for a process", "other subscribers"},
+	SourceSubscriptionUnhealthy: {"event", "%[1]s needs attention", "%s no longer needs attention", "other subscribers"},
 	SourceRelayStalled:          {"", "Events in %[1]s are not being sent", "events in %s no longer wait for a relay", "other outboxes"},
 	SourceOutboxUnhealthy:       {"", "%[1]s needs attention", "%s no longer needs attention", "the rest of the mesh"},
 }

@@ -69,7 +69,7 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	expect("no longer wait for a relay")
 
-	expect("No process is running billing: 1 event", "no subscription owns")
+	expect("No process is running billing: 1 event", "no service handles")
 	billing := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	_, stop := env.Handle(billing)
 	env.AwaitStatus(id, outbox.StatusDispatched)

@@ -39,7 +39,7 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
 	env.RequireDeadLetters(1, "audit")
 	spy.Fails("disk full", func() { env.RequireDeadLetters(0, "audit") })
-	spy.Fails("no subscription is named", func() { env.RequireDeadLetters(0, "adit") })
+	spy.Fails("no subscriber is named", func() { env.RequireDeadLetters(0, "adit") })
 	spy.Fails("consumer", func() { env.Write(mesh.Event{Type: "sent"}) })
 
 	env.Handle(mesh.Handle(mesh.RawRoute("stock", "reserved"), nil))

@@ -70,7 +70,7 @@ func (e *Env) RequireExhausted(id, text string) outbox.Row {
 func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.DeadLetter) {
 	e.tb.Helper()
 	if !slices.ContainsFunc(e.durables(), func(d mesh.Durable) bool { return d.Subscription == subscription }) {
-		e.tb.Fatalf("outboxtest: no subscription is named %q: call Handle and Settle first", subscription)
+		e.tb.Fatalf("outboxtest: no subscriber is named %q: call Handle and Settle first", subscription)
 	}
 	var shown string
 	e.check("read dead letters", e.Mesh.EachDeadLetter(e.tb.Context(), mesh.DeadFilter{Subscription: subscription}, func(d mesh.DeadLetter) error {

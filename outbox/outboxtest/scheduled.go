@@ -116,6 +116,6 @@ func (e *Env) logTaken() {
 	e.check("count scheduled events", e.Pool.QueryRow(e.tb.Context(),
 		e.Schema.SQL(`select count(*), coalesce(min(coalesce(idempotency_key, id::text)), '') from `+dueEvents+` where taken`)).Scan(&n, &key))
 	if n > 0 {
-		e.tb.Logf("outboxtest: %d due events stay scheduled: events of another consumer, type or aggregate have their keys, such as %q", n, key)
+		e.tb.Logf("outboxtest: %d due events stay scheduled: events of another subscriber, type or aggregate have their keys, such as %q", n, key)
 	}
 }

@@ -53,7 +53,7 @@ func (e *Env) start(chosen func(mesh.Subscription) bool) {
 	})
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	e.check("start the subscriptions", m.WaitStarted(ctx))
+	e.check("start the subscribers", m.WaitStarted(ctx))
 }
 
 // countEvents reads all tables in one snapshot, so it cannot miss an event that the relay is moving.
@@ -93,7 +93,7 @@ func (e *Env) unsettled() string {
 	}
 	for _, d := range e.durables() {
 		if d.Lag() > 0 {
-			return fmt.Sprintf("subscription %s has not finished %d of its messages", d.Subscription, d.Lag())
+			return fmt.Sprintf("subscriber %s has not finished %d of its messages", d.Subscription, d.Lag())
 		}
 	}
 	if after, open, due, uncopied := count(); after != before || open+due+uncopied > 0 {
@@ -104,7 +104,7 @@ func (e *Env) unsettled() string {
 
 func (e *Env) durables() []mesh.Durable {
 	list, err := e.Mesh.Durables(e.tb.Context())
-	e.check("list subscriptions", err)
+	e.check("list subscribers", err)
 	return list
 }
 

@@ -29,9 +29,9 @@ func checkInboxes(ctx context.Context, subs []mesh.Subscription) error {
 		err := db.Check(ctx)
 		switch {
 		case anydriver.SQLState(err) == pgerrcode.InvalidCatalogName:
-			return fmt.Errorf("service: subscription %s: check the database's name in its URL: %w", sub.Name, err)
+			return fmt.Errorf("service: subscriber %s: check the database's name in its URL: %w", sub.Name, err)
 		case errors.As(err, new(*outbox.SchemaError)):
-			return fmt.Errorf("service: subscription %s: %w", sub.Name, err)
+			return fmt.Errorf("service: subscriber %s: %w", sub.Name, err)
 		case anydriver.IsUnreachable(err):
 			return nil
 		}

@@ -153,7 +153,7 @@ func formatFromFlag(from mesh.From, start time.Time) string {
 func (o Operator) owner(ctx context.Context, consumer string) (mesh.Durable, error) {
 	owner, found, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer)
 	if err == nil && !found {
-		err = &mesh.ChangeError{Reason: "no subscription owns consumer " + consumer + ": start one of its processes first"}
+		err = &mesh.ChangeError{Reason: "subscriber " + consumer + " has no handler: start one of its processes first"}
 	}
 	return owner, err
 }

@@ -69,7 +69,7 @@ func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner mesh
 	}
 	owner, err = o.owner(ctx, result.Consumer)
 	if err == nil && !owner.Paused {
-		err = &mesh.ChangeError{Reason: "subscription " + owner.Subscription + " was resumed during the rebuild: run it again"}
+		err = &mesh.ChangeError{Reason: "subscriber " + owner.Subscription + " was resumed during the rebuild: run it again"}
 	}
 	return err
 }

@@ -112,9 +112,9 @@ func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscriber
 	}
 	switch {
 	case owner.Paused && s.AwaitsEmptying():
-		repeats = append(repeats, "A rebuild without a reset has paused the subscription: run `jetmesh subs resume "+owner.Subscription+"` only after `--reset --force`.")
+		repeats = append(repeats, "A rebuild without a reset has paused the subscriber: run `jetmesh subs resume "+owner.Subscription+"` only after `--reset --force`.")
 	case owner.Paused:
-		repeats = append(repeats, "Subscription "+owner.Subscription+" is paused, so the read model stays empty until it is resumed.")
+		repeats = append(repeats, "Subscriber "+owner.Subscription+" is paused, so the read model stays empty until it is resumed.")
 	}
 	result.Warnings = append(losses, repeats...)
 	if err != nil || force || len(result.Warnings) == 0 {

@@ -38,7 +38,7 @@ func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mes
 		return nil, err
 	}
 	if marks := stored[0].Marks; marks.Wrote > marks.Emptied && !compat.ResetWrites.Old() {
-		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other consumers then handle those twice. "+
+		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other subscribers then handle those twice. "+
 			"A key made from d.PublishedID() prevents that only while the first event is kept, 7 days by default.")
 	}
 	if at := stored[0].Marks.EditedAt; at.After(result.Start) {

@@ -112,7 +112,7 @@ func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (mesh.Dur
 	}
 	_, isTap, err := o.Mesh.Durable(ctx, o.Mesh.Names.TapDurable(consumer))
 	if isTap {
-		return mesh.Durable{}, check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name a consumer that a subscription owns", consumer)
+		return mesh.Durable{}, check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name an ordinary subscriber", consumer)
 	}
 	return mesh.Durable{}, err
 }

@@ -221,7 +221,7 @@ func (c *Command) checkBridged(stored *Command) error {
 func (c *Command) checkKey(stored *Command) error {
 	switch {
 	case (c.Consumer != stored.Consumer || c.Type != stored.Type) && !compat.CommandKey.Old():
-		return c.keyTaken(fmt.Sprintf("for consumer %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the consumer and the type in it")
+		return c.keyTaken(fmt.Sprintf("for subscriber %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the subscriber and the type in it")
 	case tenant.Differ(tenant.Of(c.Headers), tenant.Of(stored.Headers)):
 		return c.keyOfAnotherTenant()
 	}

@@ -311,7 +311,7 @@ func TestMistakesOfADefinitionAreReportedAtOnce(t *testing.T) {
 	def.Name = "two words"
 	got := fmt.Sprint(w.inTx(func(tx pgx.Tx) error { return flow.Start(t.Context(), tx, def, "A", order{}) }))
 	for _, want := range []string{"Name must be", "step 2: Within must be positive", "step 2: another step is called charge", "step 3 is nil",
-		"step 4: request: mesh: consumer", "makes the request is nil", "undo: mesh: consumer", "needs the request's consumer", "BarrierRetention is 672h", "are reserved"} {
+		"step 4: request: mesh: consumer", "makes the request is nil", "undo: mesh: consumer", "needs the request's subscriber", "BarrierRetention is 672h", "are reserved"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %q in it", got, want)
 		}

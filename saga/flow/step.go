@@ -132,7 +132,7 @@ func (s AskStep[S, Q, R]) define(*S) (flowstate.StepDefinition, error) {
 		// Another consumer may have another barrier. There the undo would find no request, and succeed without undoing
 		// anything.
 		if def.Undo.To.Consumer != def.To.Consumer || def.Undo.To.Type == def.To.Type {
-			errs = append(errs, errors.New("the undo needs the request's consumer, and another type"))
+			errs = append(errs, errors.New("the undo needs the request's subscriber, and another type"))
 		}
 	}
 	for _, step := range s.replaces {

@@ -50,13 +50,13 @@ func requestOf(r *outbox.Row, problem string) *client.FlowRequest {
 		q.Advice = "Retry the flow to send it again."
 	case r.Status != outbox.StatusFailed:
 		q.State = "waiting"
-		q.Advice = "Check that a relay runs, and a handler of consumer " + r.Consumer + "."
+		q.Advice = "Check that a relay runs, and a handler of subscriber " + r.Consumer + "."
 	case r.NextRetryAt != nil:
 		q.State = "retrying"
-		q.Advice = "Fix the handler of consumer " + r.Consumer + ". The event is retrying."
+		q.Advice = "Fix the handler of subscriber " + r.Consumer + ". The event is retrying."
 	default:
 		q.State = "dead_letter"
-		q.Advice = "Fix the handler of consumer " + r.Consumer + ", then retry the flow, which replays the event."
+		q.Advice = "Fix the handler of subscriber " + r.Consumer + ", then retry the flow, which replays the event."
 	}
 	q.Error, _ = render.SplitStack(r.ErrorMessage)
 	return q
@@ -66,11 +66,11 @@ func requestOf(r *outbox.Row, problem string) *client.FlowRequest {
 func adviceOnHandled(consumer, problem string) string {
 	switch problem {
 	case flowstate.UndoRefused:
-		return "Consumer " + consumer + " has refused it. Fix the cause, then retry the flow."
+		return "Subscriber " + consumer + " has refused it. Fix the cause, then retry the flow."
 	case flowstate.UndoTooOld, flowstate.PastNoReturn, flowstate.Erased:
 		return "The flow no longer waits for an answer. See the flow's error."
 	}
-	return "Consumer " + consumer + " has it, and its answer has not arrived. If the answer was lost, retry the flow."
+	return "Subscriber " + consumer + " has it, and its answer has not arrived. If the answer was lost, retry the flow."
 }
 
 // replayRequest replays the flow's request or undo if its delivery has failed. Sending a new event instead would leave

@@ -59,7 +59,7 @@ func (s *Handlers) GetTraffic(ctx context.Context, _ handler.In[handler.None, ha
 func (s *Handlers) GetMap(ctx context.Context, r handler.In[client.GetMapParams, handler.None]) (handler.Out, error) {
 	snap := s.snapshots.Latest(ctx)
 	if snap.Topics.Mesh == nil { // without the subscriptions, every type would look unhandled
-		return handler.Out{}, problem.New(http.StatusServiceUnavailable, problem.CodeUnavailable, "the subscriptions could not be read from NATS yet")
+		return handler.Out{}, problem.New(http.StatusServiceUnavailable, problem.CodeUnavailable, "the subscribers could not be read from NATS yet")
 	}
 	answers, err := s.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
 	if err != nil {

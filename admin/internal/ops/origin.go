@@ -56,7 +56,7 @@ func (s *Handlers) sampleRecords(subscription, id string) (subview.FailureSample
 	known, _ := s.Failures.Of(id)
 	i := slices.IndexFunc(known, func(r mesh.Record) bool { return r.Subscription == subscription })
 	if i < 0 {
-		return subview.FailureSample{}, problem.New(404, problem.CodeNotFound, "the event has no failure at this subscription")
+		return subview.FailureSample{}, problem.New(404, problem.CodeNotFound, "the event has no failure at this subscriber")
 	}
 	like, pattern := &known[i], errorgroup.Pattern(known[i].ErrorMessage)
 	sample := subview.FailureSample{Subscription: subscription, Consumer: like.Consumer, EventType: like.EventType}

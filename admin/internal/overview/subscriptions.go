@@ -48,7 +48,7 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subh
 		o.Causes = append(o.Causes, unsent.Cause)
 	}
 	if unknown.n > 1 {
-		unknown.Text = fmt.Sprintf("%s The same holds for %s.", unknown.Text, quantity.Of(unknown.n-1, "other subscription"))
+		unknown.Text = fmt.Sprintf("%s The same holds for %s.", unknown.Text, quantity.Of(unknown.n-1, "other subscriber"))
 		unknown.Command = "subs ls --health"
 	}
 	if unknown.n > 0 {
@@ -136,7 +136,7 @@ func idleSubscriptions(snap *snapshot.Snapshot, facts *subhealth.Facts) (names [
 func idleVerdict(idle []string, states *client.EventCounts) string {
 	names, them := idle[0], "it"
 	if len(idle) > 1 {
-		names += " or " + quantity.Of(len(idle)-1, "other subscription")
+		names += " or " + quantity.Of(len(idle)-1, "other subscriber")
 		them = "them"
 	}
 	if states != nil && states.Waiting+states.WithoutCopy > 0 {

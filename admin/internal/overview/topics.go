@@ -34,7 +34,7 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 		}
 	}
 	for _, p := range known.WrittenOnly(durables, snap.Processes, snap.Topics.Unwritten) {
-		add(p, "Consumer "+p.Consumer+": "+p.Text)
+		add(p, "Subscriber "+p.Consumer+": "+p.Text)
 	}
 	for _, p := range known.Problems(durables, snap.Processes, snap.At) {
 		// These have no waiting events to report. But a flow gets no written events in place of the published ones.

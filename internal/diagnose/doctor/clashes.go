@@ -20,7 +20,7 @@ var checkProcessClashes = check{"subscription.programs", func(ctx context.Contex
 	var findings []Finding
 	for _, c := range roster.Clashes(processes, e.m.Now()) {
 		if c.Programs != nil {
-			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
+			f := ok("different services run this subscriber and take each other's events: %s", strings.Join(c.Programs, ", ")).
 				level(Warning, "give each service its own subscriber name, and publish the events, or write one for each").fact("programs", c.Programs).advises(advice.SeveralServices).stopsWork()
 			f.Subject = c.Subscription
 			findings = append(findings, f)
@@ -42,6 +42,6 @@ var checkUnfinishedChange = check{"subscription.change", func(ctx context.Contex
 	if command == "" {
 		return nil, err
 	}
-	return []Finding{ok("`%s` has not finished, and its subscriptions take no events", command).
+	return []Finding{ok("`%s` has not finished, and its subscribers take no events", command).
 		level(Warning, "if the command was interrupted, run it again").fact("command", command).stopsWork()}, nil
 }}

@@ -7,7 +7,7 @@ import (
 )
 
 // OverdueCommandAdvice is the remedy for overdue commands, which the overview gives too.
-const OverdueCommandAdvice = "start an executor that handles this consumer and type, or more of them; if a name is a mistake, enqueue the commands with new keys and skip these"
+const OverdueCommandAdvice = "start an executor that handles this subscriber and type, or more of them; if a name is a mistake, enqueue the commands with new keys and skip these"
 
 // checkCommands names one overdue command of each consumer and type. It is skipped unless the NATS user may read hints,
 // as the admin role may.

@@ -50,8 +50,8 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 		return ok("%d events wait for their tenant's turn, which is the limit: further events wait in plain order", q.Events).fact("events", q.Events).
 			level(Warning, "run more processes, or skip the flood: `jetmesh subs show %s` lists the tenants", s.Name), true
 	case hooked && d.FairBy != "":
-		return ok("webhook endpoints listen to its consumer and must not wait for it, so it gets a flood in plain order").
-			level(Warning, "publish the events, and let the endpoints take them through the consumer %s", endpoints.TopicsConsumer), true
+		return ok("webhook endpoints listen to its events and must not wait for it, so it gets a flood in plain order").
+			level(Warning, "publish the events, and let the endpoints take them through the subscriber %s", endpoints.TopicsConsumer), true
 	case (d.Pending > plainBacklog || lasts) && d.FairBy != "":
 		return ok("%d events are in the stream, in plain order", d.Pending).fact("events", d.Pending).
 			level(Warning, "upgrade relays from before 0.5; events that were sent before FairBy was set keep their order"), true

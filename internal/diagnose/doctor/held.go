@@ -69,7 +69,7 @@ func scanReturned(row pgx.CollectableRow) (Finding, error) {
 	var consumer string
 	var events int64
 	err := row.Scan(&consumer, &events)
-	f := ok("%s subscription sets HoldOnFailure, and a relay before 0.3 sent them", quantity.Phrase(events, "event waits because its", "events wait because their")).
+	f := ok("%s subscriber sets HoldOnFailure, and a relay before 0.3 sent them", quantity.Phrase(events, "event waits because its", "events wait because their")).
 		level(Error, "upgrade the active relay: the events then follow in order").fact("events", events)
 	f.Subject = consumer
 	return f, err

@@ -37,7 +37,7 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("max_consumers", n, consumerLimitFinding(n, streams, e.m.Names))
 	}
 	if n := l.MaxAckPending; n > 0 {
-		f := ok("%d: a subscription pauses while that many of its events run or wait for a retry", n)
+		f := ok("%d: a subscriber pauses while that many of its events run or wait for a retry", n)
 		if n < minAckPending {
 			f = f.level(Warning, "have the limit raised, then run `jetmesh topology apply --change`")
 		}
@@ -64,7 +64,7 @@ func consumerLimitFinding(limit int, streams []*jetstream.StreamInfo, names mesh
 	fullest := new(jetstream.StreamInfo)
 	for _, s := range streams {
 		if s.Config.Name == names.EventsStream() && s.State.Consumers >= limit {
-			return ok("%d: all are in use, so no new subscription can start", limit).level(Warning, natsconn.ConsumerLimitAdvice)
+			return ok("%d: all are in use, so no new subscriber can start", limit).level(Warning, natsconn.ConsumerLimitAdvice)
 		}
 		if s.State.Consumers > fullest.State.Consumers {
 			fullest = s
@@ -74,5 +74,5 @@ func consumerLimitFinding(limit int, streams []*jetstream.StreamInfo, names mesh
 		f := ok("%d: all are in use on stream %s, so a new process gets none there", limit, fullest.Config.Name)
 		return f.level(Warning, "raise max_consumers of the NATS account and run `jetmesh topology apply --change`, or run fewer processes")
 	}
-	return ok("%d for each stream, and the fullest has %d: each subscription, outbox and process takes one", limit, fullest.State.Consumers)
+	return ok("%d for each stream, and the fullest has %d: each subscriber, outbox and process takes one", limit, fullest.State.Consumers)
 }

@@ -72,7 +72,7 @@ func (e *examination) stoppedServices() (all, bySubscription, byConsumer map[str
 		if _, faulty := h.Find(subhealth.Altered, subhealth.Crashing); c.Service == "" || faulty {
 			continue
 		}
-		idle := subhealth.StoppedService{Name: c.Service, Remedy: "start the service " + c.Service + "; only if it is gone for good, remove its subscriptions with `jetmesh subs rm`"}
+		idle := subhealth.StoppedService{Name: c.Service, Remedy: "start the service " + c.Service + "; only if it is gone for good, remove its subscribers with `jetmesh subs rm`"}
 		all[c.Service] = cmp.Or(all[c.Service], &stoppedService{StoppedService: idle})
 		bySubscription[sub.Name] = all[c.Service]
 		if sub.Kind == mesh.KindOwner {

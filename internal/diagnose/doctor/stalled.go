@@ -87,7 +87,7 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 		f = f.fact("retryingEventId", head)
 	}
 	return f.warn(func(flag string) string {
-		return "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace " + id + flag + "` and `jetmesh subs ls`"
+		return "its handler may hang or be slow, or its subscriber may be paused or not running: see `jetmesh trace " + id + flag + "` and `jetmesh subs ls`"
 	}), nil
 }
 

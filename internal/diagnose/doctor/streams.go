@@ -102,7 +102,7 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		return f.level(Warning, "each endpoint's queue is cut to 100 events: fix or remove unreachable endpoints, or run `jetmesh topology apply --webhook-queue-bytes BYTES`")
 	}
 	advice := map[string]string{
-		names.EventsStream():           "let its subscriptions catch up, see subscription.lag: when it is full the relay pauses",
+		names.EventsStream():           "let its subscribers catch up, see subscription.lag: when it is full the relay pauses",
 		names.DeadStream():             "replay or discard dead letters, see `jetmesh dead ls`",
 		names.OutcomesStream():         "run the relays that read it, see outboxes.unread",
 		"KV_" + names.FailuresBucket(): "replay or skip failed events, see `jetmesh events summary`: that frees their failure records",

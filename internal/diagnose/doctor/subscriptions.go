@@ -53,7 +53,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 			level(Warning, "try again%s, as the NATS user admin", setting.Name("", " with a longer --timeout")))
 	}
 	if len(list) == 0 {
-		findings = append(findings, ok("no subscription exists yet: events wait in the outbox"))
+		findings = append(findings, ok("no subscriber exists yet: events wait in the outbox"))
 	}
 	for i := range list {
 		h := facts.Of(&list[i])

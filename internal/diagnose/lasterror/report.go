@@ -61,7 +61,7 @@ func (r *Report) Text() string {
 	case Relay:
 		who = "the relay of " + r.Outbox
 	case Handlers:
-		who = "the work on subscriptions"
+		who = "the work on subscribers"
 	case Notifier:
 		who = "sending notifications"
 	case Writer:

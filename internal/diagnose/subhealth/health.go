@@ -150,10 +150,10 @@ func OfSubscriber(s *topics.Subscriber, t *topics.Topic, outboxes []topics.Outbo
 	add(&causes, s.Stopped == topics.StoppedExhausted || s.Stopped == topics.StoppedFailing, Stopped, Attention, "gets no copies of published events")
 	add(&causes, s.AwaitsEmptying, Rebuilding, Attention, "waits for its read model to be emptied")
 	add(&causes, s.Stopped == topics.StoppedRebuilding && !noRelay, Rebuilding, Notice, "waits for its earlier run to end")
-	add(&causes, s.Subscription == "" && s.Consumer != endpoints.TopicsConsumer, NoOwner, Notice, "has no owner") // endpoints are taps
+	add(&causes, s.Subscription == "" && s.Consumer != endpoints.TopicsConsumer, NoOwner, Notice, "has no handler") // endpoints are taps
 	add(&consequences, slices.ContainsFunc(t.Logs, lacksRelay), NoRelay, Notice, "gets nothing from an outbox without a relay")
 	add(&consequences, s.Stopped == topics.StoppedUnsettled, Behind, Notice, "gets more copies once it has handled the earlier ones")
-	add(&consequences, s.Subscription != "" && !known, Unknown, Notice, "has a subscription that could not be read")
+	add(&consequences, s.Subscription != "" && !known, Unknown, Notice, "could not be read from NATS")
 	if h.State == Removed && len(causes) == 0 {
 		return h
 	}

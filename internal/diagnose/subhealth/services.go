@@ -77,7 +77,7 @@ func StoppedServices(health map[string]Health) (stopped []StoppedService) {
 		}
 		s := byName[c.Service]
 		if s == nil {
-			s = &StoppedService{Name: c.Service, Remedy: "start the service " + c.Service + "; only if it is gone for good, remove its subscriptions with `jetmesh subs rm`"}
+			s = &StoppedService{Name: c.Service, Remedy: "start the service " + c.Service + "; only if it is gone for good, remove its subscribers with `jetmesh subs rm`"}
 			byName[c.Service] = s
 		}
 		s.Subscriptions = append(s.Subscriptions, name)

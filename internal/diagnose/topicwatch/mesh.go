@@ -193,11 +193,11 @@ func (s subscriber) stopped() Problem {
 	} else if s.tapped && s.owner.Name == "" && s.Consumer != subscribers.WebhookConsumer {
 		p.Reason = TapsOnly
 		p.Text = "it has taps and no owner, so nothing is copied" + behind
-		p.Advice = "start the consumer's handler, or run " + s.unsubscribeCommand(s.Active()[0])
+		p.Advice = "start the subscriber's handler, or run " + s.unsubscribeCommand(s.Active()[0])
 	} else if names := stoppedIn(subscribers.StoppedUnsettled); names != "" {
 		p.Reason = Behind
 		p.Text = "copying waits in " + names + " until it has handled its earlier copies" + behind
-		p.Advice = "see that its subscription runs and is not paused; if its handler is slow, raise its Concurrency"
+		p.Advice = "see that the subscriber runs and is not paused; if its handler is slow, raise its Concurrency"
 	}
 	return p
 }
@@ -315,7 +315,7 @@ func (s subscriber) rebuilding() Problem {
 	case len(behind) > 0:
 		return Problem{
 			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, joinFirstFew(behind)),
-			Advice: "run a relay of 0.4 or newer there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
+			Advice: "run a relay of 0.4 or newer there, then repeat `jetmesh topics rebuild`; keep the subscriber paused until it ends",
 		}
 	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // the command of release 0.3 sets no mark
 		return Problem{

@@ -183,7 +183,7 @@ func (r *runner) verifyDurable(want, got jetstream.ConsumerConfig) error {
 			got.Durable, r.sub.Name)
 	}
 	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
-		return fmt.Errorf("mesh: durable %s was made for an unordered subscription: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
+		return fmt.Errorf("mesh: durable %s was made for an unordered subscriber: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
 	}
 	return registry.CompareDurable(want, got)
 }

@@ -60,8 +60,8 @@ func (c call) open(now time.Time) bool {
 }
 
 var (
-	errUnanswered = errors.New("a process of the subscription does not answer")
-	errOlder      = errors.New("a process of the subscription is from before 0.3")
+	errUnanswered = errors.New("a process of the subscriber does not answer")
+	errOlder      = errors.New("a process of the subscriber is from before 0.3")
 	errNotYet     = errors.New("another process has opened a call")
 )
 

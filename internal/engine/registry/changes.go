@@ -112,7 +112,7 @@ func (reg *Registry) runChange(ctx context.Context, command string, do func(cont
 		}
 		err = errors.Join(err, resuming)
 	}
-	return fmt.Errorf("%w; the subscriptions stay paused until you run `%s` again", err, command)
+	return fmt.Errorf("%w; the subscribers stay paused until you run `%s` again", err, command)
 }
 
 // checkAdmin fails early if the user lacks the purge permissions that the last stages need. It purges an unused
@@ -146,7 +146,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 			}
 		}
 		if errors.Is(err, meshtype.ErrConflict) || first != 0 && revision != first {
-			return nil, nil, refuseChange("another command is changing subscriptions: wait until it has ended")
+			return nil, nil, refuseChange("another command is changing subscribers: wait until it has ended")
 		}
 		if err = errors.Join(err, sleep(ctx, pollInterval)); err != nil {
 			return nil, nil, err
@@ -235,7 +235,7 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 			return nil, err
 		}
 		if !info.Paused {
-			return nil, refuseChange("somebody has resumed subscription %s: run the command again", d.Subscription)
+			return nil, refuseChange("somebody has resumed subscriber %s: run the command again", d.Subscription)
 		}
 		if idleSuffices && info.NumAckPending == 0 {
 			return info, nil
@@ -254,10 +254,10 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 		case idlePolls == idlePollsNeeded:
 			return info, nil
 		case late && len(busy) > 0:
-			return nil, refuseChange("after %s subscription %s still runs in %s: nothing was changed; wait longer, or stop these processes",
+			return nil, refuseChange("after %s subscriber %s still runs in %s: nothing was changed; wait longer, or stop these processes",
 				wait, d.Subscription, bounds.Clip(strings.Join(busy, ", "), 500))
 		case late && info.NumWaiting > 0:
-			return nil, refuseChange("a process with jetmesh 0.1 runs subscription %s: nothing was changed; upgrade or stop it, then try again", d.Subscription)
+			return nil, refuseChange("a process with jetmesh 0.1 runs subscriber %s: nothing was changed; upgrade or stop it, then try again", d.Subscription)
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
 			return nil, err

@@ -33,7 +33,7 @@ func (reg *Registry) Drain(ctx context.Context, d Drain, stopped func(ctx contex
 			return err
 		}
 		if s.Durable == nil {
-			return refuseChange("subscription %s has no durable: start one of its processes first", s.Name)
+			return refuseChange("subscriber %s has no durable: start one of its processes first", s.Name)
 		}
 		if _, noted := j.Pauses[s.Name]; !noted {
 			j.Pauses[s.Name] = reg.bus.Now().Add(meshtype.MaxPause).UTC()

@@ -46,7 +46,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 			return err
 		}
 		if s.Durable == nil {
-			return refuseChange("subscription %s has no durable: the next process makes one with the settings of its code", name)
+			return refuseChange("subscriber %s has no durable: the next process makes one with the settings of its code", name)
 		}
 		if to.Ordered != nil && !*to.Ordered {
 			if err := reg.checkOrderNotRequired(ctx, name); err != nil {
@@ -90,10 +90,10 @@ func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered
 	case hold && d.Kind == meshtype.KindTap:
 		return check.Errorf("holdOnFailure", "is for owners: %s is a tap, and has no rows in which events could wait", name)
 	case hold && !ordered && d.HoldOnFailure:
-		return refuseChange("subscription %s holds aggregates on failure, which needs order: %s", name,
+		return refuseChange("subscriber %s holds aggregates on failure, which needs order: %s", name,
 			setting.Name("set HoldOnFailure to false", "add --hold-on-failure=false"))
 	case hold && !ordered:
-		return check.Errorf("holdOnFailure", "needs order, and subscription %s is unordered: %s", name, setting.Name("set Ordered", "add --ordered"))
+		return check.Errorf("holdOnFailure", "needs order, and subscriber %s is unordered: %s", name, setting.Name("set Ordered", "add --ordered"))
 	case hold == d.HoldOnFailure:
 		return nil
 	}
@@ -101,10 +101,10 @@ func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered
 	for _, p := range processes {
 		switch s := p.Subscription(d.Subscription); {
 		case s != nil && hold && !p.CanHold:
-			return refuseChange("process %s runs subscription %s with a jetmesh from before 0.3, which cannot hold events: upgrade or stop it first (a killed process counts for %s)",
+			return refuseChange("process %s runs subscriber %s with a jetmesh from before 0.3, which cannot hold events: upgrade or stop it first (a killed process counts for %s)",
 				p.Instance, d.Subscription, roster.StaleAfter)
 		case s != nil && !hold && s.HoldOnFailure:
-			return refuseChange("the code of process %s sets HoldOnFailure for subscription %s: deploy it without HoldOnFailure first (a killed process counts for %s)",
+			return refuseChange("the code of process %s sets HoldOnFailure for subscriber %s: deploy it without HoldOnFailure first (a killed process counts for %s)",
 				p.Instance, d.Subscription, roster.StaleAfter)
 		}
 	}
@@ -115,7 +115,7 @@ func (reg *Registry) checkOrderNotRequired(ctx context.Context, subscription str
 	processes, err := reg.Processes(ctx)
 	for _, p := range processes {
 		if s := p.Subscription(subscription); s != nil && s.Ordered {
-			return refuseChange("the code of process %s sets Ordered for subscription %s: deploy it without Ordered first (a killed process counts for %s)",
+			return refuseChange("the code of process %s sets Ordered for subscriber %s: deploy it without Ordered first (a killed process counts for %s)",
 				p.Instance, subscription, roster.StaleAfter)
 		}
 	}

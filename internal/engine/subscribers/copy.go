@@ -62,7 +62,7 @@ var longestConsumer, longestKey = strings.Repeat("c", bounds.MaxConsumer), strin
 // is every real copy. LargestCopy returns an error if e breaks a rule that applies only to published events.
 func LargestCopy(e *event.Event) (*event.Event, error) {
 	if e.Consumer != "" {
-		return nil, &event.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one consumer", e.Consumer)}
+		return nil, &event.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one subscriber", e.Consumer)}
 	}
 	if len(e.Headers) > maxHeaders {
 		return nil, &event.FieldError{Field: "headers", Reason: fmt.Sprintf("have %d entries, more than the limit of %d", len(e.Headers), maxHeaders)}

@@ -23,7 +23,7 @@ const codeMaxAckPendingExceeded = 10121
 // The remedies for [AtConnectionLimit] and [AtConsumerLimit].
 const (
 	ConnectionLimitAdvice = "raise max_connections of the NATS server or account, or stop other clients"
-	ConsumerLimitAdvice   = "remove an unused subscription, or raise max_consumers of the NATS account and run `jetmesh topology apply --change`"
+	ConsumerLimitAdvice   = "remove an unused subscriber, or raise max_consumers of the NATS account and run `jetmesh topology apply --change`"
 )
 
 // AtConnectionLimit reports whether NATS has refused a connection because it has too many. At the first connect, the

@@ -74,7 +74,7 @@ var grants = map[string][]Grant{
 		{"update", "saga saga_step", "to repair sagas"},
 		{"update", "flow", "to repair and erase flows"},
 		{"delete", "flow_kept", ""},
-		{"insert, update, delete", "inbox", "to rename, move and refill subscriptions"},
+		{"insert, update, delete", "inbox", "to rename, move and refill subscribers"},
 		{"insert, update, delete", "contract", "for pushed contracts"},
 		{"insert, update, delete", "chart_minute chart_mark", "for the console's charts"},
 		{"insert, update, delete", "process_error", "to tell doctor of lasting errors"},

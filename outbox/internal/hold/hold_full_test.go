@@ -377,7 +377,7 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
 	released := roster.Process{Instance: "old-1", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "ledger"}}}
 	e.must(kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()).Set(t.Context(), floors.Process.Key("old-1"), released))
-	refused(set("ledger"), "process old-1 runs subscription ledger with a jetmesh from before 0.3")
+	refused(set("ledger"), "process old-1 runs subscriber ledger with a jetmesh from before 0.3")
 }
 
 func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {

@@ -100,7 +100,7 @@ func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 	t.Logf("1000 events took %s before", time.Since(began))
 	for _, w := range failed {
 		var refused *outbox.StateError
-		if _, err := fixture.Operator(env, m).Replay(t.Context(), w.Row.ID, outbox.Action{}); !errors.As(err, &refused) || !strings.Contains(err.Error(), "no subscription owns consumer orders") {
+		if _, err := fixture.Operator(env, m).Replay(t.Context(), w.Row.ID, outbox.Action{}); !errors.As(err, &refused) || !strings.Contains(err.Error(), "subscriber orders has no handler") {
 			t.Errorf("replayed: %v", err)
 		}
 		// As a relay that is told late may find it.

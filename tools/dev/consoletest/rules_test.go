@@ -35,7 +35,7 @@ func TestRuleFormWarnsAndKeepsAHiddenKey(t *testing.T) {
 	b.sees("32 letters and digits")
 	fill("Integration key", key)
 	b.press("Create rule")
-	b.sees(`has the consumer "biling"`)
+	b.sees(`has the subscriber "biling"`)
 	b.sees("PagerDuty gets one alert per incident")
 	b.press("Edit…")
 	fill("Name", "Night")

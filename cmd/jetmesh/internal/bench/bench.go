@@ -45,8 +45,8 @@ Choose with --phases. The figures of other phases are 0 or absent.
   bare_relay, bare_end_to_end  the same by loops without guarantees
   latency, bare_latency        from commit to handler; the same without guarantees
   once, once_batch             outbox.Handle and HandleBatch, inserting a row for each event
-  ordered                      one aggregate of an ordered subscription
-  start                        the first start of 20 subscriptions
+  ordered                      one aggregate of an ordered subscriber
+  start                        the first start of 20 subscribers
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`
 	f.phasesFlag(cmd, bench.DefaultPhases, bench.Phases)
 	f.intFlag(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once, once_batch and ordered use the default")
@@ -213,15 +213,15 @@ func newBenchSize(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSize)
 	cmd.Use = "size"
-	cmd.Short = "Measure what many subscriptions, processes and databases cost"
-	cmd.Long = `Measure what many subscriptions, processes and databases cost while there is no event, and how long they take to start and to recover
+	cmd.Short = "Measure what many subscribers, processes and databases cost"
+	cmd.Long = `Measure what many subscribers, processes and databases cost while there is no event, and how long they take to start and to recover
 after a restart of NATS.
 
 Each process is a mesh on a connection of its own; a few processes of the system run them all, so that they fit a small machine. The
 figures are per mesh. It needs Linux, about 20 MB for each database, and 3 MB for each process.`
 	f.intFlag(cmd, &f.subscriptions, "subscriptions", 1000, 1, 10_000, "subscriptions, each with its own consumer")
-	f.intFlag(cmd, &f.orderedSubscriptions, "ordered", 0, 0, 10_000, "subscriptions that keep the order of their aggregates")
-	f.intFlag(cmd, &f.processes, "processes", 100, 1, 1000, "processes that share the subscriptions")
+	f.intFlag(cmd, &f.orderedSubscriptions, "ordered", 0, 0, 10_000, "subscribers that keep the order of their aggregates")
+	f.intFlag(cmd, &f.processes, "processes", 100, 1, 1000, "processes that share the subscribers")
 	f.intFlag(cmd, &f.databases, "databases", 10, 1, 200, "databases, each with a relay")
 	f.intFlag(cmd, &f.seconds, "seconds", 30, 1, 3600, "length of the idle phase")
 	f.checkCombination = func() error {

@@ -16,7 +16,7 @@ func TestRules(t *testing.T) {
 	o.expect(exitUsage, "", "--name and --to", "rules create")
 	o.expect(exitUsage, "", "--to must be", "rules create --name n --source saga.dead --to pigeon:s3cr3t")
 	o.expect(exitUsage, "", "source must be one of", "rules create --name n --source saga.alive")
-	o.expect(exitOK, "was created", `has the consumer "billing"`, "rules create --name night --source outbox.dispatch-failed --consumer billing --to subject:night --to chat:https://chat.example.com/s3cr3t")
+	o.expect(exitOK, "was created", `has the subscriber "billing"`, "rules create --name night --source outbox.dispatch-failed --consumer billing --to subject:night --to chat:https://chat.example.com/s3cr3t")
 	rules := answers[client.NotificationRuleList](o, exitOK, "rules ls")[0].Items
 	if len(rules) != 1 || !rules[0].Enabled || rules[0].Consumer != "billing" || len(rules[0].Receivers) != 2 {
 		t.Fatalf("want one enabled rule for billing with 2 receivers, got %+v", rules)

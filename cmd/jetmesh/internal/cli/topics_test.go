@@ -34,7 +34,7 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(exitOK, "jetmesh topics rebuild loyalty", "topics", "subscribe", "loyalty", "order.placed", "--from", "now")
 	in.expect(exitOK, "order.placed loyalty oldest", "topics", "ls")
 	in.expect(exitOK, "0 no owner", "topics", "ls")
-	in.expect(operate.ExitConflict, "no subscription owns", "topics", "rebuild", "loyalty", "--from", "oldest")
+	in.expect(operate.ExitConflict, "has no handler", "topics", "rebuild", "loyalty", "--from", "oldest")
 
 	_, stopHandler := in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(mesh.RawRoute("loyalty", "order.placed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	in.AwaitCount(outbox.StatusDispatched, 1)

@@ -87,7 +87,7 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 				case errors.Is(err, topics.ErrUnfinished) && opts.Reset:
 					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+"."+again)))
 				case errors.Is(err, topics.ErrUnfinished):
-					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+". Subscription "+done.Subscription+" stays paused."+again)))
+					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+". Subscriber "+done.Subscription+" stays paused."+again)))
 				case ctx.Err() != nil:
 					return operate.Interrupted("interrupted: the rebuild may have begun." + again)
 				}

@@ -91,7 +91,7 @@ function Stalled(): JSX.Element {
     <>
       {stalled.slice(0, 3).map(({ name, health }) => (
         <Bar key={name} shape={lookOf(health).shape} end={<a class="link" href={link('subscriptions', name)}>View</a>}>
-          The subscription that runs {name.slice('flow-'.length)}: {lookOf(health).word}.{oldestWait(health) && ` Its oldest event has waited ${oldestWait(health)}.`}
+          The subscriber that runs {name.slice('flow-'.length)}: {lookOf(health).word}.{oldestWait(health) && ` Its oldest event has waited ${oldestWait(health)}.`}
         </Bar>
       ))}
     </>
