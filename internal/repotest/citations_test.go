@@ -7,8 +7,38 @@ import (
 	"testing"
 )
 
-// citation matches a test's name in a table of the manual. Without a package, the row's previous one applies.
+// citation matches a test's name in a line of Markdown. Without a package, the line's previous one applies.
 var citation = regexp.MustCompile("(?:`([a-z/]+)` )?\\b(Test[A-Z]\\w+)")
+
+// promises returns the part of the manual's page that makes promises. Up to "Sizes", the page lists only limits.
+func promises(t *testing.T) string {
+	t.Helper()
+	_, page, _ := strings.Cut(string(readFile(t, "../../docs/reference/promises.md")), "\n## Sizes\n")
+	return page
+}
+
+func testsOfPromises(t *testing.T) string {
+	t.Helper()
+	return string(readFile(t, "testdata/promises.md"))
+}
+
+func TestEachPromiseHasATest(t *testing.T) {
+	t.Parallel()
+	tested := testsOfPromises(t)
+	link := regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
+	bold := regexp.MustCompile(`(?m)^\*\*(.+?)\*\*`).FindAllStringSubmatch(promises(t), -1)
+	for _, match := range bold {
+		promise := link.ReplaceAllString(match[1], "$1")
+		_, lines, _ := strings.Cut(tested, "\n### "+promise+"\n")
+		lines, _, _ = strings.Cut(lines, "\n#")
+		if first := citation.FindStringSubmatch(lines); first == nil || first[1] == "" {
+			t.Errorf("testdata/promises.md names no package and test under the heading %q", promise)
+		}
+	}
+	if len(bold) < 50 {
+		t.Errorf("found %d promises, want at least 50", len(bold))
+	}
+}
 
 func TestCitedTestsExist(t *testing.T) {
 	sources := map[string]string{}
@@ -27,7 +57,7 @@ func TestCitedTestsExist(t *testing.T) {
 		return sources[pkg]
 	}
 	cited := 0
-	for row := range strings.Lines(string(manual(t))) {
+	for row := range strings.Lines(string(manual(t)) + testsOfPromises(t)) {
 		pkg := ""
 		for _, match := range citation.FindAllStringSubmatch(row, -1) {
 			if match[1] != "" {
@@ -38,7 +68,7 @@ func TestCitedTestsExist(t *testing.T) {
 			}
 			cited++
 			if !strings.Contains(testsOf(pkg), "\nfunc "+match[2]+"(") {
-				t.Errorf("the manual cites %s, which package %s does not have", match[2], pkg)
+				t.Errorf("%s is cited, but package %s does not have it", match[2], pkg)
 			}
 		}
 	}

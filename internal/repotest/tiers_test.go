@@ -55,11 +55,8 @@ func TestEachSectionOfThePromisesHasAQuickTest(t *testing.T) {
 			quick[filepath.Dir(path)+" "+test[1]] = true
 		}
 	})
-	tested := string(readFile(t, "../../docs/developers/promises.md"))
-	// Up to "Sizes", the page lists only limits.
-	page := string(readFile(t, "../../docs/reference/promises.md"))
-	_, page, _ = strings.Cut(page, "\n## Sizes\n")
-	sections := regexp.MustCompile(`(?m)^## .*$`).FindAllString(page, -1)
+	tested := testsOfPromises(t)
+	sections := regexp.MustCompile(`(?m)^## .*$`).FindAllString(promises(t), -1)
 	for _, heading := range sections {
 		_, section, _ := strings.Cut(tested, "\n"+heading+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
@@ -72,7 +69,7 @@ func TestEachSectionOfThePromisesHasAQuickTest(t *testing.T) {
 			found = found || quick[pkg+" "+match[2]]
 		}
 		if !found {
-			t.Errorf("docs/developers/promises.md cites no quick test under %q", heading)
+			t.Errorf("testdata/promises.md cites no quick test under %q", heading)
 		}
 	}
 	if len(sections) < 10 {

@@ -161,6 +161,25 @@ func TestManualSearchFindsSections(t *testing.T) {
 	b.awaitHeading("A lost NATS store")
 }
 
+// These are a newcomer's words, which the manual would not otherwise use.
+func TestManualSearchKnowsCommonWords(t *testing.T) {
+	t.Parallel()
+	b := newTab(t, serve(t, meshtest.New(t)).base, desk)
+	for query, want := range map[string]string{
+		"priority":          "/docs/reference/subscription-options.md#priority",
+		"GDPR":              "/docs/operating/erasure.md#forgetting-a-person",
+		"graceful shutdown": "/docs/guide/running.md#graceful-shutdown",
+		"Sentry":            "/docs/guide/error-tracker.md#with-sentry",
+	} {
+		b.open("/docs/guide/tutorial.md")
+		b.openPalette()
+		b.keys(query)
+		b.await(want+" as the first hit for "+query, func() bool {
+			return eval[bool](b, `!!document.querySelector('.hits [aria-selected=true]')?.href.endsWith(%s)`, want)
+		})
+	}
+}
+
 func TestManualHighlightsCode(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, serve(t, meshtest.New(t)).base, desk)
@@ -197,6 +216,7 @@ func TestMovedSectionsOpenAtTheirHeadings(t *testing.T) {
 	for link, want := range map[string]string{
 		"running.md#deploys-and-failures": "Deploys and failures", // on another page than the rest
 		"settings.md#files-of-settings":   "Files",                // renamed
+		"scheduling.md#overdue-events":    "Overdue events",       // the console of 0.3 links to it
 	} {
 		eval[bool](b, `(setTimeout(() => location.assign(%s)), true)`, "/docs/"+link)
 		b.awaitHeading(want)
