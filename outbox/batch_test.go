@@ -117,7 +117,7 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 			s.Concurrency = 16
 		},
 		"concurrency of subscriber orders must be": func(s *mesh.Subscription) { s.Concurrency = -1 },
-		"handler for orders order.created is nil":    func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
+		"handler for orders order.created is nil":  func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
 		"are for handlers made with HandleBatch": func(s *mesh.Subscription) {
 			*s = fixture.InFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
 		},
