@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// compareCost runs the contenders with their yardsticks, and returns each one's medians.
+// compareCost runs the contenders with their floors, and returns each one's medians.
 func compareCost(ctx context.Context, s settings) ([]result, error) {
 	chosen, err := parseEntries("only", s.only, s.rate)
 	if err != nil {
@@ -16,8 +16,7 @@ func compareCost(ctx context.Context, s settings) ([]result, error) {
 	}
 	var entries []entry
 	for _, e := range chosen {
-		floor, river := e.yardsticks()
-		for _, needed := range []entry{floor, river, e} {
+		for _, needed := range []entry{e.floor(), e} {
 			if !slices.ContainsFunc(entries, needed.equal) {
 				entries = append(entries, needed)
 			}
@@ -28,19 +27,15 @@ func compareCost(ctx context.Context, s settings) ([]result, error) {
 		return nil, err
 	}
 	for i, e := range entries {
-		floor, river := e.yardsticks()
-		floors := runs[slices.IndexFunc(entries, floor.equal)]
-		rivers := runs[slices.IndexFunc(entries, river.equal)]
+		floors := runs[slices.IndexFunc(entries, e.floor().equal)]
 		for run := range s.runs {
-			r := &runs[i][run]
-			r.LibraryCPU = r.CPU - floors[run].CPU
-			r.Share = float64(r.LibraryCPU) / float64(max(rivers[run].CPU-floors[run].CPU, 1))
+			runs[i][run].LibraryCPU = runs[i][run].CPU - floors[run].CPU
 		}
 	}
 	return allMedians(runs), nil
 }
 
-// compareLatency runs the contenders without yardsticks, and returns each one's medians.
+// compareLatency runs the contenders without floors, and returns each one's medians.
 func compareLatency(ctx context.Context, s settings) ([]result, error) {
 	entries, err := parseEntries("latency", s.latency, s.rate)
 	if err != nil {
@@ -55,6 +50,7 @@ func alternate(ctx context.Context, s settings, entries []entry) ([][]result, er
 	runs := make([][]result, len(entries))
 	for run := range s.runs {
 		fmt.Fprintf(os.Stderr, "life: run %d of %d\n", run+1, s.runs)
+		s.seed = uint64(run) // the contenders of a run get the same arrivals
 		order := slices.All(entries)
 		if run%2 == 1 {
 			order = slices.Backward(entries)
@@ -84,9 +80,6 @@ func medians(runs []result) result {
 	m := runs[0]
 	m.Runs = runs
 	m.Held = !slices.ContainsFunc(runs, func(r result) bool { return !r.Held })
-	for _, r := range runs {
-		m.Shares = append(m.Shares, r.Share)
-	}
 	figures := reflect.ValueOf(&m).Elem()
 	for i := range figures.NumField() {
 		figure, float := figures.Field(i), reflect.TypeFor[float64]()

@@ -16,33 +16,41 @@ func compareDisk(ctx context.Context, s settings) ([]result, error) {
 
 // growth vacuums after each second of load, so that new rows reuse the space of dead ones, as they do in a table that
 // autovacuum has kept for days. The first second uses up what the warm-up has left free, and does not count.
-func (m *measurement) growth(ctx context.Context) (r result, err error) {
-	before, err := m.vacuumed(ctx)
+func (m *measurement) growth(ctx context.Context) (result, error) {
+	if _, err := m.vacuumed(ctx); err != nil {
+		return result{}, err
+	}
+	_, before, err := m.growForASecond(ctx)
 	if err != nil {
-		return r, err
+		return result{}, err
 	}
+	uncounted := m.load.written
+	var seconds []result
 	var now space
-	var uncounted int
-	for second := range 1 + int(m.length.Seconds()) {
-		if r, err = m.tryToHold(ctx, m.entry.rate, time.Second, false); err != nil {
-			return r, err
+	for m.load.written-uncounted < m.events {
+		var r result
+		r, now, err = m.growForASecond(ctx)
+		if err != nil {
+			return result{}, err
 		}
-		if now, err = m.vacuumed(ctx); err != nil {
-			return r, err
-		}
-		if second == 0 {
-			before = now
-			uncounted = m.load.written
-		}
+		seconds = append(seconds, r)
 	}
-	if time.Since(m.began) >= retention {
-		return r, errors.New("some events may have been purged: lower -length or the rate")
-	}
-	events := int64(m.load.written - uncounted)
+	r := medians(seconds)
+	r.Events = m.load.written - uncounted
+	events := int64(r.Events)
 	r.Tables = (now.tables - before.tables) / events
 	r.Inbox = (now.inbox - before.inbox) / events
 	r.Streams = (now.streams - before.streams) / events
 	return r, nil
+}
+
+func (m *measurement) growForASecond(ctx context.Context) (result, space, error) {
+	r, err := m.tryToHold(ctx, m.entry.rate, time.Second, false)
+	if err != nil {
+		return result{}, space{}, err
+	}
+	used, err := m.vacuumed(ctx)
+	return r, used, err
 }
 
 // vacuumed returns the space in use once all events are settled, and the tables are vacuumed.

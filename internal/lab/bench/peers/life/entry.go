@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,31 +12,36 @@ import (
 	"jetmesh/internal/lab/bench/peers/orders"
 )
 
-// A kind is a way to carry an event to the effects of its subscribers.
+// A kind is a way to carry an order to its effects.
 type kind struct {
-	library     string // floor, river or jetmesh
-	subscribers int
+	library     string // floor, river, jetmesh (with a relay), saga or dbos
+	subscribers int    // or steps
+	workflow    bool   // it is timed until its end, which follows its last effect
 	build       func(context.Context, *servers, settings) (contender, error)
 }
 
 var kinds = map[string]kind{
-	"floor":  {"floor", 1, newFloor},
-	"floor3": {"floor", 3, newFloor},
-	"river":  {"river", 1, newRiver},
-	"river3": {"river", 3, newRiver},
-	"once":   {"jetmesh", 1, newOnce},
-	"batch":  {"jetmesh", 1, newOnceBatch},
-	"topic":  {"jetmesh", 1, newTopic},
-	"topic3": {"jetmesh", 3, newTopic},
-	"topic5": {"jetmesh", 5, newTopic},
+	"floor":  {"floor", 1, false, newFloor},
+	"floor3": {"floor", 3, false, newFloor},
+	"river":  {"river", 1, false, newRiver},
+	"river3": {"river", 3, false, newRiver},
+	"once":   {"jetmesh", 1, false, newOnce},
+	"batch":  {"jetmesh", 1, false, newOnceBatch},
+	"topic":  {"jetmesh", 1, false, newTopic},
+	"topic3": {"jetmesh", 3, false, newTopic},
+	"saga":   {"saga", steps, true, newSaga},
+	"flow":   {"jetmesh", steps, true, newFlow},
+	"dbos":   {"dbos", steps, true, newDBOS},
 }
 
-// An entry is a contender as a flag names it, such as topic:4000@40ms=200.
+// An entry is a contender as a flag names it, such as topic:4000@40ms+lz4=200.
 type entry struct {
 	kind
-	name    string        // with the payload and the wait, without the rate
+	name    string        // without the rate
 	payload int           // bytes
 	wait    time.Duration // replaces -gather or -river-cooldown, unless it is 0
+	untuned bool          // River has its defaults
+	lz4     bool
 	rate    int
 }
 
@@ -55,11 +62,12 @@ func parseEntries(flag, list string, rate int) ([]entry, error) {
 
 func parseEntry(item string, rate int) (_ entry, err error) {
 	name, number, hasRate := strings.Cut(item, "=")
-	base, wait, hasWait := strings.Cut(name, "@")
+	base, lz4 := strings.CutSuffix(name, "+lz4")
+	base, wait, hasWait := strings.Cut(base, "@")
 	base, size, hasSize := strings.Cut(base, ":")
-	e := entry{kind: kinds[base], name: name, payload: usualPayload, rate: rate}
+	e := entry{kind: kinds[base], name: name, payload: usualPayload, lz4: lz4, rate: rate}
 	if e.build == nil {
-		return e, fmt.Errorf("the name must be floor, floor3, river, river3, once, batch, topic, topic3 or topic5, not %q", base)
+		return e, fmt.Errorf("the name must be one of %v, not %q", slices.Sorted(maps.Keys(kinds)), base)
 	}
 	if hasSize {
 		e.payload, err = strconv.Atoi(size)
@@ -73,13 +81,15 @@ func parseEntry(item string, rate int) (_ entry, err error) {
 			return e, fmt.Errorf("the rate must be between 1 and %d", maxRate)
 		}
 	}
-	if !hasWait {
-		return e, nil
+	switch {
+	case !hasWait:
+	case e.library == "river" && wait == "default":
+		e.untuned = true
+	case e.library == "jetmesh", e.library == "river" && wait != "off":
+		e.wait, err = parseWait(wait)
+	default:
+		err = fmt.Errorf("%s has no setting %q", base, wait)
 	}
-	if e.library == "floor" || e.library == "river" && wait == "off" {
-		return e, fmt.Errorf("%s has no setting %q", base, wait)
-	}
-	e.wait, err = parseWait(wait)
 	return e, err
 }
 
@@ -95,20 +105,26 @@ func parseWait(text string) (time.Duration, error) {
 	return wait, nil
 }
 
-// yardsticks returns the floor and the River that do the entry's work at its rate.
-func (e entry) yardsticks() (floor, river entry) {
-	like := func(library string) entry {
-		other := entry{kind: kinds[library], name: library, payload: e.payload, rate: e.rate}
-		other.subscribers = e.subscribers
-		if e.subscribers > 1 {
-			other.name += strconv.Itoa(e.subscribers)
-		}
-		if e.payload != usualPayload {
-			other.name += ":" + strconv.Itoa(e.payload)
-		}
-		return other
+// apply returns the settings with which the entry runs.
+func (e entry) apply(s settings) settings {
+	s.subscribers = e.subscribers
+	if e.wait != 0 {
+		s.gather = e.wait
+		s.river.cooldown = e.wait
 	}
-	return like("floor"), like("river")
+	if e.untuned {
+		s.river = riverDefaults
+	}
+	return s
+}
+
+// floor returns the entry that does the same work at the same rate, without a library.
+func (e entry) floor() entry {
+	name := "floor"
+	if e.subscribers > 1 {
+		name += strconv.Itoa(e.subscribers)
+	}
+	return entry{kind: kinds[name], name: name, payload: usualPayload, rate: e.rate} // it stores no payload
 }
 
 func (e entry) equal(other entry) bool { return e.name == other.name && e.rate == other.rate }

@@ -4,13 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/private/meshaccess"
@@ -65,11 +63,18 @@ func writeOrder(ctx context.Context, tx pgx.Tx, o order) error {
 	return err
 }
 
-// newJetmesh makes a relay and the subscriptions' process, each with its own connection to NATS.
-func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscription, send func(context.Context, pgx.Tx, order) error) (contender, error) {
+func migrateOutbox(ctx context.Context, on *servers) error {
 	err := on.library.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return outbox.DefaultSchema.Migrate(ctx, conn.Conn()) })
 	if err != nil {
-		return contender{}, fmt.Errorf("make the tables: %w", err)
+		return fmt.Errorf("make the tables: %w", err)
+	}
+	return nil
+}
+
+// newJetmesh makes a relay and the subscriptions' process, each with its own connection to NATS.
+func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscription, send func(context.Context, pgx.Tx, order) error) (contender, error) {
+	if err := migrateOutbox(ctx, on); err != nil {
+		return contender{}, err
 	}
 	if err := on.startNATS(ctx); err != nil {
 		return contender{}, err
@@ -82,7 +87,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 		}
 		on.clients = append(on.clients, nc)
 		on.atStop(func() error { nc.Close(); return nil })
-		if *m, err = mesh.New(nc, mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)}); err != nil {
+		if *m, err = mesh.New(nc, mesh.Config{Logger: errorLog}); err != nil {
 			return contender{}, err
 		}
 	}
@@ -96,6 +101,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 		}
 		handling.Handle(sub)
 	}
+	retention := s.retention()
 	relay, err := outbox.NewRelay(on.library, relaying, outbox.RelayConfig{
 		Retention: retention, StreamRetention: retention, InboxRetention: retention + time.Second, TopicRetention: retention,
 		Gather: s.gather,

@@ -16,22 +16,25 @@ const drainTimeout = 2 * time.Minute // for the effects of a stage, after its la
 
 // A load commits events in stages, each at a fixed rate, and times their effects.
 type load struct {
-	commit      func(context.Context, order) error
-	orders      orders.Samples
-	writers     int
-	subscribers int           // effects of each event
-	maxP99      time.Duration // of a stage that holds
-	written     int           // events of all finished stages
-	current     atomic.Pointer[stage]
+	commit   func(context.Context, order) error
+	orders   orders.Samples
+	arrivals arrivals
+	seed     uint64
+	writers  int
+	reports  int           // that finish an event: one for each subscriber, or one at a workflow's end
+	maxP99   time.Duration // of a stage that holds
+	written  int           // events of all finished stages
+	current  atomic.Pointer[stage]
 }
 
 // A stage is a schedule of events at one rate.
 type stage struct {
-	first, rate int // the number of its first event, and events a second
-	began       time.Time
-	latencies   []atomic.Int64 // nanoseconds; 0 until the last effect is committed
-	effects     []atomic.Int32 // of each event
-	finished    atomic.Int64   // events with all their effects
+	first     int // the number of its first event
+	began     time.Time
+	times     []time.Duration // of each event, since began
+	latencies []atomic.Int64  // nanoseconds; 0 until the last effect is committed
+	effects   []atomic.Int32  // of each event
+	finished  atomic.Int64    // events with all their effects
 }
 
 // An outcome sums up a stage.
@@ -43,7 +46,7 @@ type outcome struct {
 }
 
 func (s *stage) due(i int) time.Time {
-	return s.began.Add(time.Duration(i) * time.Second / time.Duration(s.rate))
+	return s.began.Add(s.times[i])
 }
 
 // committed records effects. checkEffects finds those that are too many.
@@ -55,7 +58,7 @@ func (l *load) committed(numbers []int) {
 			continue
 		}
 		effects := int(s.effects[i].Add(1))
-		if effects == l.subscribers {
+		if effects == l.reports {
 			s.latencies[i].Store(max(int64(now.Sub(s.due(i))), 1))
 			s.finished.Add(1)
 		}
@@ -65,7 +68,9 @@ func (l *load) committed(numbers []int) {
 // run runs a stage and waits for its effects. With giveUp, it stops writing once the stage can no longer hold.
 func (l *load) run(ctx context.Context, rate int, length time.Duration, giveUp bool) (outcome, error) {
 	planned := int(float64(rate) * length.Seconds())
-	s := &stage{first: l.written, rate: rate, latencies: make([]atomic.Int64, planned), effects: make([]atomic.Int32, planned), began: time.Now()}
+	s := &stage{first: l.written, latencies: make([]atomic.Int64, planned), effects: make([]atomic.Int32, planned)}
+	s.times = l.arrivals(planned, length, l.seed<<32+uint64(s.first))
+	s.began = time.Now()
 	l.current.Store(s)
 	var next atomic.Int64
 	var lost atomic.Bool

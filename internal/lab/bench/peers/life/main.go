@@ -17,7 +17,9 @@ import (
 
 // settings holds the flags.
 type settings struct {
-	rate, runs              int
+	rate, runs, events      int
+	arrivals                string
+	seed                    uint64 // set for each run
 	length                  time.Duration
 	only, latency           string
 	purging, disk           string
@@ -27,9 +29,7 @@ type settings struct {
 	gather, maxP99          time.Duration
 	subscribers             int // set for each contender
 	writers, handlers       int
-	riverWorkers            int
-	riverCooldown           time.Duration
-	riverPlans              string
+	river                   riverSettings
 	batchSize               int
 	batchWait               time.Duration
 }
@@ -38,12 +38,14 @@ func main() {
 	natsd.MaybeChildMain()
 	var s settings
 	flag.IntVar(&s.rate, "rate", 400, "events a second at which the costs are compared")
+	flag.StringVar(&s.arrivals, "arrivals", "even", "even, or random as in a Poisson process")
 	flag.IntVar(&s.runs, "runs", 3, "how often the costs are compared")
 	flag.DurationVar(&s.length, "length", 15*time.Second, "how long each contender runs at -rate")
-	flag.StringVar(&s.only, "only", "once,topic,batch", "the contenders whose cost is compared with River's: once, batch, topic, topic3; with a payload: topic:4000; with a wait: topic@40ms, once@off, river@1ms")
+	flag.StringVar(&s.only, "only", "river,once,topic,batch", "the contenders whose cost is compared: river, river3, once, batch, topic, topic3, saga, flow, dbos; with a payload: topic:4000; with a wait: topic@40ms, once@off, river@1ms, river@default; with lz4: topic:4000+lz4")
 	flag.StringVar(&s.latency, "latency", "", "run just these contenders, each at its own rate, such as once=200,river@1ms=200")
 	flag.StringVar(&s.purging, "purging", "", "run just these contenders, each for -aging and then -runs times, such as topic:4000,river:4000")
 	flag.StringVar(&s.disk, "disk", "", "run just these contenders, and measure their disk space after a vacuum")
+	flag.IntVar(&s.events, "events", 5000, "the least number of events over which -disk measures; fewer overstate the space")
 	flag.Func("gather", "the relay's Gather: off, or 1ms to 100ms (default 10ms)", func(text string) (err error) {
 		s.gather, err = parseWait(text)
 		return err
@@ -52,14 +54,15 @@ func main() {
 	flag.BoolVar(&s.highest, "highest", false, "find the highest rate that holds; -rates, -trial, -hold and, without -purging, -aging imply it")
 	flag.StringVar(&s.rates, "rates", "river=1200,once=1600,topic=1400", "the contenders in order, each with its starting rate in events a second")
 	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials")
-	flag.DurationVar(&s.aging, "aging", retention+5*time.Second, "how long the load runs before the first hold, so that purging has begun")
+	flag.DurationVar(&s.aging, "aging", shortRetention+5*time.Second, "how long the load runs before the first hold, so that purging has begun; with 0, nothing is purged")
 	flag.DurationVar(&s.hold, "hold", time.Minute, "how long a rate must hold")
 	flag.DurationVar(&s.maxP99, "p99", 100*time.Millisecond, "a rate holds if its 99th percentile is below this")
 	flag.IntVar(&s.writers, "writers", 16, "connections that commit events")
 	flag.IntVar(&s.handlers, "handlers", 16, "connections that commit effects")
-	flag.IntVar(&s.riverWorkers, "river-workers", 2000, "River's MaxWorkers")
-	flag.DurationVar(&s.riverCooldown, "river-cooldown", 10*time.Millisecond, "River's FetchCooldown")
-	flag.StringVar(&s.riverPlans, "river-plans", "force_generic_plan", "plan_cache_mode of River's Postgres; Postgres's default is auto")
+	flag.IntVar(&s.river.workers, "river-workers", 2000, "River's MaxWorkers")
+	flag.DurationVar(&s.river.cooldown, "river-cooldown", 10*time.Millisecond, "River's FetchCooldown")
+	flag.DurationVar(&s.river.poll, "river-poll", 20*time.Millisecond, "River's FetchPollInterval, if its cooldown is no longer")
+	flag.StringVar(&s.river.plans, "river-plans", "force_generic_plan", "plan_cache_mode of River's Postgres; Postgres's default is auto")
 	flag.IntVar(&s.batchSize, "batch-size", 100, "BatchSize of OnceBatch")
 	flag.DurationVar(&s.batchWait, "batch-wait", 10*time.Millisecond, "BatchWait of OnceBatch")
 	flag.StringVar(&s.profiles, "profiles", "", "absolute path of a folder for CPU profiles of the writers, handlers and relay, one for each run")
@@ -99,6 +102,14 @@ func compare(ctx context.Context, s settings) error {
 	return err
 }
 
+// retention is how long a contender keeps a handled event. Only a load that ages meets purging.
+func (s settings) retention() time.Duration {
+	if s.aging > 0 && (s.highest || s.purging != "") {
+		return shortRetention
+	}
+	return 24 * time.Hour
+}
+
 func (s settings) check() error {
 	var errs []error
 	check := func(ok bool, name, want string, got any) {
@@ -112,6 +123,8 @@ func (s settings) check() error {
 	check(s.length >= time.Second && s.length <= time.Hour, "length", "between 1s and 1h", s.length)
 	check(s.maxP99 > 0, "p99", "positive", s.maxP99)
 	check(s.runs >= 1, "runs", "at least 1", s.runs)
+	check(s.events >= 1, "events", "at least 1", s.events)
+	check(arrivalsByName[s.arrivals] != nil, "arrivals", "even or random", s.arrivals)
 	check(s.aging >= 0 && s.aging <= time.Hour, "aging", "between 0 and 1h", s.aging)
 	modes := slices.DeleteFunc([]bool{s.latency != "", s.purging != "", s.disk != "", s.highest}, func(chosen bool) bool { return !chosen })
 	if len(modes) > 1 {

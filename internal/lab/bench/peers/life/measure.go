@@ -28,17 +28,11 @@ type measurement struct {
 
 // measureLife warms up one contender on servers of its own, and then runs the stages.
 func measureLife(ctx context.Context, s settings, e entry, stages func(*measurement, context.Context) (result, error)) (r result, err error) {
-	s.subscribers = e.subscribers
-	if e.wait != 0 {
-		s.gather, s.riverCooldown = e.wait, e.wait
-	}
+	s = e.apply(s)
 	m := &measurement{settings: s, entry: e}
 	defer func() { err = errors.Join(err, m.on.stop()) }()
-	planCacheMode := "auto"
-	if e.library == "river" { // with auto, Postgres spends much of its time planning River's statements again
-		planCacheMode = s.riverPlans
-	}
-	if err := m.on.start(ctx, s, planCacheMode, commitTracer{m.load.committed}); err != nil {
+	m.on.report = m.load.committed
+	if err := m.on.start(ctx, s, e); err != nil {
 		return result{}, err
 	}
 	c, err := e.build(ctx, &m.on, s)
@@ -50,7 +44,12 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 	m.load.orders = orders.OfSize(e.payload)
 	m.load.maxP99 = s.maxP99
 	m.load.writers = s.writers
-	m.load.subscribers = s.subscribers
+	m.load.arrivals = arrivalsByName[s.arrivals]
+	m.load.seed = s.seed
+	m.load.reports = e.subscribers
+	if e.workflow {
+		m.load.reports = 1
+	}
 	group, working := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(working)
 	group.Go(func() error {
@@ -79,7 +78,8 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 
 func (m *measurement) warmUp(ctx context.Context) (err error) {
 	m.began = time.Now()
-	if _, err := m.load.run(ctx, m.entry.rate, 1500*time.Millisecond, false); err != nil {
+	// A low rate would leave connections to be opened by the first burst.
+	if _, err := m.load.run(ctx, max(m.entry.rate, 100), 1500*time.Millisecond, false); err != nil {
 		return err
 	}
 	// A database in use has statistics, but autovacuum first analyzes these tables a minute later.
@@ -87,7 +87,8 @@ func (m *measurement) warmUp(ctx context.Context) (err error) {
 		return fmt.Errorf("analyze the tables: %w", err)
 	}
 	// Postgres now plans all statements again, which must not count.
-	_, err = m.load.run(ctx, max(m.entry.rate, 2), 500*time.Millisecond, false)
+	twentyEvents := 20 * time.Second / time.Duration(m.entry.rate)
+	_, err = m.load.run(ctx, m.entry.rate, max(twentyEvents, 500*time.Millisecond), false)
 	return err
 }
 

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"log/slog"
-	"os"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +11,16 @@ import (
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
 )
+
+// riverSettings tune River. A zero duration means River's default.
+type riverSettings struct {
+	workers        int
+	cooldown, poll time.Duration
+	plans          string // plan_cache_mode; with auto, Postgres spends much of its time planning River's statements again
+}
+
+// riverDefaults leave the cooldown at 100 ms and the poll at 1 s. MaxWorkers has no default; River's README has 100.
+var riverDefaults = riverSettings{workers: 100, plans: "auto"}
 
 // A job is an order for one subscriber.
 type job struct {
@@ -40,8 +48,7 @@ func (w *riverWorker) Work(ctx context.Context, j *river.Job[job]) error {
 
 func newRiver(ctx context.Context, on *servers, s settings) (contender, error) {
 	driver := riverpgxv5.New(on.library)
-	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
-	tables, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: log})
+	tables, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: errorSlog})
 	if err != nil {
 		return contender{}, fmt.Errorf("make the tables: %w", err)
 	}
@@ -51,9 +58,9 @@ func newRiver(ctx context.Context, on *servers, s settings) (contender, error) {
 	workers := river.NewWorkers()
 	river.AddWorker(workers, &riverWorker{db: on.handlers})
 	client, err := river.NewClient(driver, &river.Config{
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: s.riverWorkers}}, Workers: workers,
-		FetchCooldown: s.riverCooldown, FetchPollInterval: max(s.riverCooldown, 20*time.Millisecond),
-		CompletedJobRetentionPeriod: retention, Logger: log,
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: s.river.workers}}, Workers: workers,
+		FetchCooldown: s.river.cooldown, FetchPollInterval: max(s.river.cooldown, s.river.poll),
+		CompletedJobRetentionPeriod: s.retention(), Logger: errorSlog,
 	})
 	if err != nil {
 		return contender{}, fmt.Errorf("make the client: %w", err)

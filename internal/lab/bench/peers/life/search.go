@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-const minRate, maxRate = 100, 100_000 // events a second
+const minRate, maxRate = 10, 100_000 // events a second
 
 // compareHighest finds each contender's highest rate. If a search fails, it still returns the others.
 func compareHighest(ctx context.Context, s settings) ([]result, error) {

@@ -24,24 +24,31 @@ import (
 type servers struct {
 	dir      string
 	postgres *postgres.Server
-	nats     *natsd.Child // nil for River
+	nats     *natsd.Child // nil unless a relay runs
 	clients  []*nats.Conn
 
 	// The library has its own pool, so that its fetching and purging never wait for a handler's connection.
 	writers, handlers, library *pgxpool.Pool
 
+	report func(numbers []int) // tells the load of committed effects
+
 	stops []func() error
 }
 
 // start starts Postgres. The caller calls stop, also after an error.
-func (on *servers) start(ctx context.Context, s settings, planCacheMode string, effects commitTracer) (err error) {
+func (on *servers) start(ctx context.Context, s settings, e entry) (err error) {
 	if on.dir, err = disk.MakeFolder(); err != nil {
 		return err
 	}
 	on.atStop(func() error { return os.RemoveAll(on.dir) })
 	server := map[string]string{
 		"shared_buffers": "2GB", "max_wal_size": "4GB", "max_connections": strconv.Itoa(s.writers + s.handlers + 30),
-		"plan_cache_mode": planCacheMode,
+	}
+	if e.library == "river" {
+		server["plan_cache_mode"] = s.river.plans
+	}
+	if e.lz4 {
+		server["default_toast_compression"] = "lz4"
 	}
 	if s.statements {
 		server["shared_preload_libraries"] = "pg_stat_statements"
@@ -59,7 +66,7 @@ func (on *servers) start(ctx context.Context, s settings, planCacheMode string, 
 	if on.writers, err = on.connect(ctx, s.writers, nil); err != nil {
 		return err
 	}
-	if on.handlers, err = on.connect(ctx, s.handlers, effects); err != nil {
+	if on.handlers, err = on.connect(ctx, s.handlers, commitTracer{on.report}); err != nil {
 		return err
 	}
 	if on.library, err = on.connect(ctx, 10, nil); err != nil {

@@ -12,8 +12,11 @@ import (
 	"jetmesh/internal/lab/bench/peers/orders"
 )
 
-// retention is how long a contender keeps a handled event. jetmesh allows no less.
-const retention = time.Minute
+// shortRetention is how long a contender keeps a handled event if purging is measured. jetmesh allows no less.
+const shortRetention = time.Minute
+
+// steps is the length of a workflow. Each step inserts an invoice, as a subscriber does.
+const steps = 3
 
 // A contender is a library that carries an order's event from its transaction to its effect.
 type contender struct {
@@ -35,19 +38,24 @@ create schema shop;
 create table shop.orders (number bigint primary key, placed_at timestamptz not null default now());
 create table shop.invoices (id bigint generated always as identity primary key, number bigint not null, subscriber int not null)`
 
+const (
+	insertOrderRow = `insert into shop.orders (number) values ($1)`
+	insertInvoice  = `insert into shop.invoices (number, subscriber) values ($1, $2)`
+)
+
 func insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
-	_, err := tx.Exec(ctx, `insert into shop.orders (number) values ($1)`, o.Number)
+	_, err := tx.Exec(ctx, insertOrderRow, o.Number)
 	return err
 }
 
 // insertInvoices is the effect of events: one row for each, in a subscriber's name.
 func insertInvoices(ctx context.Context, tx pgx.Tx, subscriber int, numbers ...int) (err error) {
 	if len(numbers) == 1 {
-		_, err = tx.Exec(ctx, `insert into shop.invoices (number, subscriber) values ($1, $2)`, numbers[0], subscriber)
+		_, err = tx.Exec(ctx, insertInvoice, numbers[0], subscriber)
 	} else {
 		_, err = tx.Exec(ctx, `insert into shop.invoices (number, subscriber) select unnest($1::bigint[]), $2::int`, numbers, subscriber)
 	}
-	tx.Conn().PgConn().CustomData()[uncommitted] = numbers
+	reportAtCommit(tx, numbers...)
 	return err
 }
 
@@ -69,6 +77,11 @@ func checkEffects(ctx context.Context, db *pgxpool.Pool, written, subscribers in
 
 // uncommitted is the key under which a connection holds the numbers of the invoices in its open transaction.
 const uncommitted = "life.uncommitted"
+
+// reportAtCommit tells the load of these orders once tx has committed. tx must be of the handlers' pool.
+func reportAtCommit(tx pgx.Tx, numbers ...int) {
+	tx.Conn().PgConn().CustomData()[uncommitted] = numbers
+}
 
 // commitTracer reports invoices when their commit has returned. A handler of jetmesh returns before its commit, so
 // only the connection can time both libraries alike.
