@@ -29,13 +29,8 @@ var curves = []curve{
 	{"River", "fetch cooldown", "river", []string{"1ms", "10ms", "40ms", "100ms"}, color.RGBA{R: 190, G: 70, B: 0, A: 255}, draw.BoxGlyph{}},
 }
 
-// contender returns life's name for a point. River at 10 ms is the yardstick that life runs anyway.
-func (c curve) contender(setting string) string {
-	if c.kind == "river" && setting == "10ms" {
-		return c.kind
-	}
-	return c.kind + "@" + setting
-}
+// contender returns life's name for a point.
+func (c curve) contender(setting string) string { return c.kind + "@" + setting }
 
 func spaced(setting string) string { return strings.Replace(setting, "ms", " ms", 1) }
 
@@ -65,7 +60,7 @@ func (r *report) describeChart() string {
 
 // drawChart returns an SVG that is narrow enough for a phone. Its white background keeps it readable on a dark page.
 func (r *report) drawChart() (string, error) {
-	river := r.of("chart", "river")
+	river := r.of("chart", "river@10ms")
 	p := plot.New()
 	p.Title.Text = fmt.Sprintf("CPU time against latency, at %s events a second\n%s; lower left is better", whole(river.Rate), river.runs())
 	p.Title.Padding = 8

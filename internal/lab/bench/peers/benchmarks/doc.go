@@ -1,8 +1,8 @@
-// Command benchmarks measures all figures of docs/reference/benchmarks.md, docs/operating/sizing.md and README.md, and
-// writes their tables and their chart. Run it on an idle machine.
+// Command benchmarks measures all figures of docs/reference/benchmarks.md, and writes its tables and its chart. It also
+// writes the figures of README.md, docs/operating/sizing.md and docs/guide/choosing.md. Run it on an idle machine.
 //
 //	make benchmarks                    # all parts; it first prints how long each takes
-//	make benchmarks PARTS=cost,chart   # these parts again
+//	make benchmarks PARTS=quiet,disk   # these parts again
 //	make benchmarks PARTS=none         # only writes the pages and the chart
 //	make benchmarks FLAGS=-brief       # tries the command with single runs of a second
 //

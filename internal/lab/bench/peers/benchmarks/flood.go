@@ -5,6 +5,9 @@ import (
 	"fmt"
 )
 
+// floodCases are those of the page. `make flood` has more.
+var floodCases = []string{"written", "published", "ordered", "hundred", "many", "webhooks", "queues", "hang-many", "hang-five", "hang-five-ordered-tx"}
+
 // A floodRun is what the program flood prints for one order of delivery.
 type floodRun struct {
 	P99      float64 `json:"p99_s"`
@@ -40,7 +43,7 @@ func (r *report) flood() string {
 	}
 	text := fmt.Sprintf("One run of %s each, behind %s events.\n\n%s", spaced(r.flag("flood", "-length")), whole(cases[0].Events), t)
 	if len(hanging) > 1 {
-		text += fmt.Sprintf("\nBeside tenants whose calls hang, after two timeouts of 5 s, without `Defaults`:\n\n%s", hanging)
+		text += fmt.Sprintf("\n\nBeside tenants whose calls hang, after two timeouts of 5 s, without `Defaults`:\n\n%s", hanging)
 	}
 	return text
 }

@@ -15,32 +15,27 @@ import (
 
 // Paths are relative to the repository.
 const (
-	module      = "internal/lab/bench/peers"
-	resultsFile = ".cache/benchmarks.json"
-	manualPage  = "docs/reference/benchmarks.md"
-	sizingPage  = "docs/operating/sizing.md"
-	readme      = "README.md"
-	chartFile   = "docs/pictures/cost.svg"
+	module       = "internal/lab/bench/peers"
+	resultsFile  = ".cache/benchmarks.json"
+	manualPage   = "docs/reference/benchmarks.md"
+	sizingPage   = "docs/operating/sizing.md"
+	choosingPage = "docs/guide/choosing.md"
+	readme       = "README.md"
+	chartFile    = "docs/pictures/cost.svg"
 )
 
 func main() {
 	root := flag.String("root", "../../../..", "the repository's folder")
-	names := flag.String("parts", "all", "the parts to measure: all, none, or some of purging,disk,cost,latency,chart,backlog,backlog4k,backlog4k3,highest,flood")
+	names := flag.String("parts", "all", "the parts to measure: all, none, or some of "+partNames())
 	brief := flag.Bool("brief", false, "try the command with single runs of a second; their figures mean nothing")
-	var p plan
-	flag.DurationVar(&p.cost, "cost", 4*time.Second, "length of a run of the part cost")
-	flag.DurationVar(&p.length, "length", 3*time.Second, "length of a run of the parts latency and chart")
-	flag.DurationVar(&p.hold, "hold", 30*time.Second, "how long the highest rate must hold")
+	p := fullPlan
+	flag.IntVar(&p.runs, "runs", p.runs, "how often a part repeats its runs")
+	flag.DurationVar(&p.quiet, "quiet", p.quiet, "length of a run of the parts quiet and steps")
+	flag.DurationVar(&p.busy, "busy", p.busy, "length of a run of the parts busy, large and chart")
+	flag.DurationVar(&p.hold, "hold", p.hold, "how long the highest rate of events must hold")
 	flag.Parse()
-	p.costRuns, p.runs = 9, 3
-	p.trial, p.aging = 4*time.Second, 65*time.Second
-	p.purging, p.disk = 30*time.Second, 6*time.Second
-	p.p99 = 100 * time.Millisecond
-	p.backlog = 40_000
-	p.flood, p.floodLength = 100_000, 10*time.Second
 	if *brief {
-		p = plan{costRuns: 1, runs: 1, cost: time.Second, length: time.Second, hold: time.Second, p99: 800 * time.Millisecond, backlog: 2000,
-			flood: 5000, floodLength: time.Second, purging: time.Second, aging: time.Second, disk: time.Second}
+		p = briefPlan
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -76,6 +71,14 @@ func run(ctx context.Context, root, names string, parts []part) error {
 	return writePages(all)
 }
 
+func partNames() string {
+	var names []string
+	for _, p := range fullPlan.parts() {
+		names = append(names, p.name)
+	}
+	return strings.Join(names, ",")
+}
+
 func choose(parts []part, names string) (chosen []part, _ error) {
 	switch names {
 	case "all":
@@ -97,10 +100,10 @@ func choose(parts []part, names string) (chosen []part, _ error) {
 func measure(ctx context.Context, parts []part, all results) error {
 	var total time.Duration
 	for _, p := range parts {
-		logf("%-8s about %4.1f min", p.name, p.estimate.Minutes())
+		logf("%-10s about %4.1f min", p.name, p.estimate.Minutes())
 		total += p.estimate
 	}
-	logf("%-8s about %4.1f min", "in all", total.Minutes())
+	logf("%-10s about %4.1f min", "in all", total.Minutes())
 	from, err := findOrigin(ctx)
 	if err != nil {
 		return err

@@ -50,8 +50,9 @@ func findOrigin(ctx context.Context) (origin, error) {
 		Commit:  ask("git", "rev-parse", "--short=8", "HEAD"),
 		Changed: ask("git", "status", "--porcelain", "--", ".", ":!*.md", ":!"+chartFile) != "",
 		Machine: fmt.Sprintf("%d cores (%s) and %.0f GB", runtime.NumCPU(), find("/proc/cpuinfo", `model name\s*: (.*)`), kB/(1<<20)),
-		Versions: fmt.Sprintf("Postgres %s, nats-server %s, River %s and Go %s", server,
-			version("github.com/nats-io/nats-server/v2"), version("github.com/riverqueue/river"), strings.TrimPrefix(runtime.Version(), "go")),
+		Versions: fmt.Sprintf("Postgres %s, nats-server %s, River %s, DBOS %s and Go %s", server,
+			version("github.com/nats-io/nats-server/v2"), version("github.com/riverqueue/river"),
+			version("github.com/dbos-inc/dbos-transact-golang"), strings.TrimPrefix(runtime.Version(), "go")),
 	}
 	return o, errors.Join(errs...)
 }

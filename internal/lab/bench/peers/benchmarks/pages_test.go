@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -15,29 +16,29 @@ func TestBlockNamesTheCommitOfEachOfItsParts(t *testing.T) {
 	}
 }
 
-func TestOverlappingRangesAreAboutTheSame(t *testing.T) {
-	if got := verdict([]float64{1, 2, 3}, []float64{3, 4, 5}); got != "about the same" {
-		t.Errorf("overlapping: got %q", got)
-	}
-	if got := verdict([]float64{6, 8, 9}, []float64{3, 4, 5}); got != "2.0 times as much" {
-		t.Errorf("apart: got %q", got)
-	}
-}
-
 func TestRateThatDidNotHoldIsNoResult(t *testing.T) {
 	r := report{results{"highest": {Output: []byte(`[{"name": "once", "per_s": 1359, "held": false}]`)}}, map[string]error{}}
-	r.highest("once")
+	r.highest("highest", "once")
 	if r.errs["highest"] == nil {
 		t.Error("got no error")
 	}
 }
 
-func TestRunThatDidNotPurgeIsNoResult(t *testing.T) {
-	for oldest, wantErr := range map[string]bool{"70": false, "157": true} {
-		r := report{results{"purging": {Output: []byte(`[{"name": "topic:300", "oldest_row_s": ` + oldest + `}]`)}}, map[string]error{}}
-		r.purged(loads[0], "topic")
-		if err := r.errs["purging"]; (err != nil) != wantErr {
-			t.Errorf("oldest row of %s s: got error %v", oldest, err)
+func TestInboxCountsWithItsOwnRetention(t *testing.T) {
+	got := profile{10, 2 * day, 3 * day}.gigabytes(figures{Tables: 2500, Inbox: 500})
+	if want := 864_000 * (2*2000 + 3*500) / 1e9; got != want {
+		t.Errorf("got %g GB, want %g", got, want)
+	}
+}
+
+func TestPagesHaveTheMarkersOfAllBlocks(t *testing.T) {
+	for _, b := range blocks {
+		page, err := os.ReadFile("../../../../../" + b.page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := fill(string(page), b.name, ""); err != nil {
+			t.Errorf("%s: %v", b.page, err)
 		}
 	}
 }

@@ -12,13 +12,29 @@ import (
 
 // A plan says how often and how long the parts measure.
 type plan struct {
-	costRuns, runs     int
-	cost, length       time.Duration // of a run
-	purging, disk      time.Duration // likewise
+	runs               int
+	quiet, busy        time.Duration // length of a run at a low rate, and at a high one
+	disk               int           // events
 	trial, aging, hold time.Duration
 	p99                time.Duration // of a rate that holds
-	backlog, flood     int           // events
+	stepsHold          time.Duration // likewise for workflows, whose steps each add latency
+	stepsP99           time.Duration
+	backlog, flood     int // events
 	floodLength        time.Duration
+}
+
+var fullPlan = plan{
+	runs: 3, quiet: 8 * time.Second, busy: 4 * time.Second, disk: 5000,
+	trial: 4 * time.Second, aging: 65 * time.Second, hold: 30 * time.Second, p99: 100 * time.Millisecond,
+	stepsHold: 10 * time.Second, stepsP99: 500 * time.Millisecond,
+	backlog: 40_000, flood: 100_000, floodLength: 10 * time.Second,
+}
+
+var briefPlan = plan{
+	runs: 1, quiet: time.Second, busy: time.Second, disk: 100,
+	aging: time.Second, hold: time.Second, p99: 800 * time.Millisecond,
+	stepsHold: time.Second, stepsP99: 500 * time.Millisecond,
+	backlog: 2000, flood: 5000, floodLength: time.Second,
 }
 
 // A part is one call of life, peers or flood.
@@ -28,66 +44,97 @@ type part struct {
 	estimate      time.Duration // on two cores
 }
 
-var latencyRates = []int{100, 200, 300, 400}
-
-// River allows no cooldown below 1 ms, and its own benchmark has 2 ms. Either may have the lower latency.
-var quickCooldowns = []string{"1ms", "2ms"}
-
-const quickRate = 200
-
 func (p plan) parts() []part {
-	var latency, chart, purging []string
+	var parts []part
 	for _, l := range loads {
-		purging = append(purging, fmt.Sprint(l.contender("topic"), "=", l.rate), fmt.Sprint(l.contender("river"), "=", l.rate))
-	}
-	for _, rate := range latencyRates {
-		latency = append(latency, fmt.Sprint("topic=", rate), fmt.Sprint("once=", rate))
-	}
-	for _, cooldown := range quickCooldowns {
-		latency = append(latency, fmt.Sprint("river@", cooldown, "=", quickRate))
-	}
-	for _, c := range curves {
-		for _, setting := range c.settings {
-			chart = append(chart, c.contender(setting))
+		length := p.busy
+		if l.rate < 100 {
+			length = p.quiet
 		}
+		parts = append(parts, p.inTurn(l.part, l.contenders(), length))
 	}
-	// A search tries two to four holds, of which those that fail end early.
-	search := max(p.aging, 8*p.trial) + p.hold*9/4 + setUp
-	disk := diskContenders()
-	return []part{
-		{"purging", "life", flags("-purging %s -aging %s -runs %d -length %s", strings.Join(purging, ","), p.aging, p.runs, p.purging),
-			time.Duration(len(purging)) * (setUp + p.aging + time.Duration(p.runs)*p.purging)},
-		{"disk", "life", flags("-disk %s -length %s", strings.Join(disk, ","), p.disk), time.Duration(len(disk)) * (setUp + p.disk)},
-		repeated("cost", "-only", []string{"topic", "topic@40ms", "once", "batch", "topic3"}, 4, p.costRuns, p.cost),
-		repeated("latency", "-latency", latency, 0, p.runs, p.length),
-		repeated("chart", "-only", chart, 1, p.runs, p.length),
-		p.backlogOf(0), p.backlogOf(1), p.backlogOf(2),
-		{"highest", "life", flags("-highest -trial %s -aging %s -hold %s -p99 %s", p.trial, p.aging, p.hold, p.p99), 3 * search},
-		{"flood", "flood", flags("-events %d -length %s", p.flood, p.floodLength),
-			2 * floodCases * (2*setUp + p.floodLength + time.Duration(p.flood)*100*time.Microsecond)},
+	parts = append(parts, p.diskOfSamples("disk", diskSamples), p.diskOfSamples("sizes", sizeSamples()))
+	parts = append(parts, p.ofWorkflows()...)
+	parts = append(parts, p.chart(), p.highest())
+	for _, b := range backlogs {
+		parts = append(parts, p.backlogOf(b))
 	}
+	return append(parts, p.floods())
 }
-
-// backlogOf returns the part that drains a backlog of one of the loads.
-func (p plan) backlogOf(i int) part {
-	l, only := loads[i], "river,topic"
-	if l.subscribers == 1 {
-		only += ",jetmesh"
-	}
-	args := flags("-only %s -rate 0 -runs %d -events %d -payload %d -subscribers %d", only, p.runs, p.backlog/l.subscribers, l.payload, l.subscribers)
-	perEvent := time.Duration(350+l.payload/5) * time.Microsecond
-	return part{backlogParts[i], "peers", args, time.Duration(p.runs) * (setUp + time.Duration(p.backlog)*perEvent)}
-}
-
-const floodCases = 21
 
 // setUp is the time for a contender's servers and warm-up.
-const setUp = 3 * time.Second
+const setUp = 4 * time.Second
 
-// repeated returns a part in which life runs contenders in turn, beside the yardsticks that it adds.
-func repeated(name, flag string, contenders []string, yardsticks, runs int, length time.Duration) part {
-	args := flags("%s %s -runs %d -length %s", flag, strings.Join(contenders, ","), runs, length)
-	return part{name, "life", args, time.Duration(runs*(len(contenders)+yardsticks)) * (setUp + length)}
+// inTurn returns a part in which the contenders take turns, with random arrivals.
+func (p plan) inTurn(name string, contenders []string, length time.Duration) part {
+	args := flags("-latency %s -arrivals random -runs %d -length %s", strings.Join(contenders, ","), p.runs, length)
+	return part{name, "life", args, time.Duration(p.runs*len(contenders)) * (setUp + length)}
+}
+
+func (p plan) diskOfSamples(name string, samples []sample) part {
+	var contenders []string
+	var estimate time.Duration
+	for _, s := range samples {
+		contenders = append(contenders, fmt.Sprint(s.contender(), "=", s.rate()))
+		estimate += p.diskTime(s.rate())
+	}
+	return part{name, "life", flags("-disk %s -events %d", strings.Join(contenders, ","), p.disk), estimate}
+}
+
+// diskTime allows for the vacuum after each second.
+func (p plan) diskTime(rate int) time.Duration {
+	return setUp + time.Duration(1+p.disk/rate)*1200*time.Millisecond
+}
+
+func (p plan) ofWorkflows() []part {
+	var quiet, busy []string
+	var diskTime time.Duration
+	for _, w := range workflows {
+		quiet = append(quiet, fmt.Sprint(w.name, "=", workflowRate))
+		busy = append(busy, fmt.Sprint(w.name, "=", w.busyRate))
+		diskTime += p.diskTime(w.busyRate)
+	}
+	rates := strings.Join(busy, ",")
+	return []part{
+		p.inTurn("steps", quiet, p.quiet),
+		// DBOS purges nothing by itself, so no contender ages.
+		{"stepsrate", "life", flags("-rates %s -trial 0 -aging 0 -hold %s -p99 %s", rates, p.stepsHold, p.stepsP99), 3 * (setUp + 3*p.stepsHold)},
+		{"stepsdisk", "life", flags("-disk %s -events %d", rates, p.disk), diskTime},
+	}
+}
+
+func (p plan) chart() part {
+	var points []string
+	for _, c := range curves {
+		for _, setting := range c.settings {
+			points = append(points, c.contender(setting))
+		}
+	}
+	args := flags("-only %s -runs %d -length %s", strings.Join(points, ","), p.runs, p.busy)
+	withFloor := len(points) + 1
+	return part{"chart", "life", args, time.Duration(p.runs*withFloor) * (setUp + p.busy)}
+}
+
+func (p plan) highest() part {
+	// A search tries two to four holds, of which those that fail end early.
+	search := max(p.aging, 8*p.trial) + p.hold*9/4 + setUp
+	return part{"highest", "life", flags("-highest -trial %s -aging %s -hold %s -p99 %s", p.trial, p.aging, p.hold, p.p99), 3 * search}
+}
+
+func (p plan) backlogOf(b backlog) part {
+	only := "river,topic"
+	if b.subscribers == 1 {
+		only += ",jetmesh"
+	}
+	args := flags("-only %s -rate 0 -runs %d -events %d -payload %d -subscribers %d", only, p.runs, p.backlog/b.subscribers, b.payload, b.subscribers)
+	perEvent := time.Duration(350+b.payload/5) * time.Microsecond
+	return part{b.part, "peers", args, time.Duration(p.runs) * (setUp + time.Duration(p.backlog)*perEvent)}
+}
+
+func (p plan) floods() part {
+	args := flags("-only %s -events %d -length %s", strings.Join(floodCases, ","), p.flood, p.floodLength)
+	run := 2*setUp + p.floodLength + time.Duration(p.flood)*100*time.Microsecond
+	return part{"flood", "flood", args, time.Duration(2*len(floodCases)) * run}
 }
 
 func flags(format string, args ...any) []string { return strings.Fields(fmt.Sprintf(format, args...)) }

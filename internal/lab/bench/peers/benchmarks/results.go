@@ -60,9 +60,8 @@ type figures struct {
 	CPU         float64   `json:"cpu_us"`
 	PostgresCPU float64   `json:"postgres_cpu_us"`
 	Inbox       float64   `json:"inbox_bytes"`
-	Oldest      float64   `json:"oldest_row_s"`
+	Events      float64   `json:"events"`
 	LibraryCPU  float64   `json:"library_cpu_us"`
-	Share       float64   `json:"share_over_river"`
 	WAL         float64   `json:"wal_bytes"`
 	Tables      float64   `json:"table_bytes"`
 	Streams     float64   `json:"stream_bytes"`
@@ -80,13 +79,10 @@ func (r *report) lacks(part, what string) {
 }
 
 // of returns a contender's figures in a part.
-func (r *report) of(part, name string) figures { return r.at(part, name, 0) }
-
-// at returns a contender's figures at a rate; 0 matches any.
-func (r *report) at(part, name string, rate int) figures {
+func (r *report) of(part, name string) figures {
 	var all []figures
 	err := json.Unmarshal(r.results[part].Output, &all)
-	i := slices.IndexFunc(all, func(f figures) bool { return f.Name == name && (rate == 0 || int(f.Rate) == rate) })
+	i := slices.IndexFunc(all, func(f figures) bool { return f.Name == name })
 	if err != nil || i < 0 {
 		r.lacks(part, "figures of "+name)
 		return figures{}
@@ -95,10 +91,10 @@ func (r *report) at(part, name string, rate int) figures {
 }
 
 // highest returns the figures of a contender's highest rate.
-func (r *report) highest(name string) figures {
-	f := r.of("highest", name)
+func (r *report) highest(part, name string) figures {
+	f := r.of(part, name)
 	if !f.Held {
-		r.lacks("highest", "rate that held for "+name)
+		r.lacks(part, "rate that held for "+name)
 	}
 	return f
 }
