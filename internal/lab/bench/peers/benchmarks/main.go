@@ -39,17 +39,17 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *root, *names, p.parts()); err != nil {
+	if err := run(ctx, *root, *names, p); err != nil {
 		fmt.Fprintln(os.Stderr, "benchmarks:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, root, names string, parts []part) error {
+func run(ctx context.Context, root, names string, p plan) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unknown arguments %q: name parts with -parts", flag.Args())
 	}
-	chosen, err := choose(parts, names)
+	chosen, err := choose(p.parts(), names)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func run(ctx context.Context, root, names string, parts []part) error {
 		return err
 	}
 	if len(chosen) > 0 {
-		if err := measure(ctx, chosen, all); err != nil {
+		if err := measure(ctx, chosen, p.brief, all); err != nil {
 			return err
 		}
 	}
@@ -97,7 +97,7 @@ func choose(parts []part, names string) (chosen []part, _ error) {
 }
 
 // measure runs the parts and saves each one's results. If a part fails, the others still run.
-func measure(ctx context.Context, parts []part, all results) error {
+func measure(ctx context.Context, parts []part, brief bool, all results) error {
 	var total time.Duration
 	for _, p := range parts {
 		logf("%-10s about %4.1f min", p.name, p.estimate.Minutes())
@@ -108,6 +108,7 @@ func measure(ctx context.Context, parts []part, all results) error {
 	if err != nil {
 		return err
 	}
+	from.Brief = brief
 	// The programs are built now, so that a later edit cannot reach a part.
 	programs, err := os.MkdirTemp("", "jetmesh-benchmarks-")
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 type origin struct {
 	Commit   string `json:"commit"`
 	Changed  bool   `json:"changed"` // the code differed from the commit's
+	Brief    bool   `json:"brief"`   // the part ran with -brief
 	Machine  string `json:"machine"`
 	Versions string `json:"versions"`
 }
@@ -64,6 +65,9 @@ func (all results) commits(parts []string) string {
 		commit := "commit `" + all[name].Commit + "`"
 		if all[name].Changed {
 			commit += " with uncommitted changes"
+		}
+		if all[name].Brief {
+			commit += " in a trial run, whose figures mean nothing"
 		}
 		if !slices.Contains(commits, commit) {
 			commits = append(commits, commit)

@@ -16,6 +16,13 @@ func TestBlockNamesTheCommitOfEachOfItsParts(t *testing.T) {
 	}
 }
 
+func TestBlockWarnsOfATrialRun(t *testing.T) {
+	all := results{"disk": {origin: origin{Commit: "aaa", Brief: true}}}
+	if got := all.commits([]string{"disk"}); !strings.Contains(got, "mean nothing") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestRateThatDidNotHoldIsNoResult(t *testing.T) {
 	r := report{results{"highest": {Output: []byte(`[{"name": "once", "per_s": 1359, "held": false}]`)}}, map[string]error{}}
 	r.highest("highest", "once")

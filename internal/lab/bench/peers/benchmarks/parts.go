@@ -12,6 +12,7 @@ import (
 
 // A plan says how often and how long the parts measure.
 type plan struct {
+	brief              bool
 	runs               int
 	quiet, busy        time.Duration // length of a run at a low rate, and at a high one
 	disk               int           // events
@@ -31,7 +32,7 @@ var fullPlan = plan{
 }
 
 var briefPlan = plan{
-	runs: 1, quiet: time.Second, busy: time.Second, disk: 100,
+	brief: true, runs: 1, quiet: time.Second, busy: time.Second, disk: 100,
 	aging: time.Second, hold: time.Second, p99: 800 * time.Millisecond,
 	stepsHold: time.Second, stepsP99: 500 * time.Millisecond,
 	backlog: 2000, flood: 5000, floodLength: time.Second,

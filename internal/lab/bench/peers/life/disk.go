@@ -17,6 +17,9 @@ func compareDisk(ctx context.Context, s settings) ([]result, error) {
 // growth vacuums after each second of load, so that new rows reuse the space of dead ones, as they do in a table that
 // autovacuum has kept for days. The first second uses up what the warm-up has left free, and does not count.
 func (m *measurement) growth(ctx context.Context) (result, error) {
+	if _, err := m.on.library.Exec(ctx, `create extension pg_freespacemap`); err != nil {
+		return result{}, fmt.Errorf("create the extension pg_freespacemap: %w", err)
+	}
 	if _, err := m.vacuumed(ctx); err != nil {
 		return result{}, err
 	}
@@ -78,9 +81,16 @@ func (m *measurement) awaitSettled(ctx context.Context) error {
 // space is the bytes of a contender's tables with their indexes, of the inbox among them, and of the files of NATS.
 type space struct{ tables, inbox, streams int64 }
 
+// Postgres extends a contended table by up to 4 MB at once. Such empty pages would distort a short run, so they do not count.
 const selectTableBytes = `
-select coalesce(sum(pg_total_relation_size(relid)), 0)::bigint, coalesce(sum(pg_total_relation_size(relid)) filter (where relname = 'inbox'), 0)::bigint
-from pg_stat_user_tables where schemaname <> 'shop'`
+with tables as (
+	select c.relname, pg_total_relation_size(c.oid) - 8192 * (
+		select count(*)
+		from unnest(array[c.oid, nullif(c.reltoastrelid, 0)]) heap, pg_freespace(heap::regclass)
+		where avail >= 8160) as bytes
+	from pg_stat_user_tables t join pg_class c on c.oid = t.relid
+	where t.schemaname <> 'shop' and c.relkind = 'r')
+select coalesce(sum(bytes), 0)::bigint, coalesce(sum(bytes) filter (where relname = 'inbox'), 0)::bigint from tables`
 
 func (on *servers) stored(ctx context.Context) (s space, err error) {
 	if err := on.library.QueryRow(ctx, selectTableBytes).Scan(&s.tables, &s.inbox); err != nil {

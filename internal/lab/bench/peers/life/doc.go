@@ -50,7 +50,7 @@
 // # Disk
 //
 // With -disk, the database is vacuumed after each second of load, until -events have been handled.
-// The figures are the growth of the library's tables with their indexes, and of the files of NATS.
+// The figures are the growth of the library's tables with their indexes, less empty pages, and of the files of NATS.
 //
 // # The highest rate
 //

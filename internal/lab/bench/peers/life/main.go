@@ -45,7 +45,7 @@ func main() {
 	flag.StringVar(&s.latency, "latency", "", "run just these contenders, each at its own rate, such as once=200,river@1ms=200")
 	flag.StringVar(&s.purging, "purging", "", "run just these contenders, each for -aging and then -runs times, such as topic:4000,river:4000")
 	flag.StringVar(&s.disk, "disk", "", "run just these contenders, and measure their disk space after a vacuum")
-	flag.IntVar(&s.events, "events", 5000, "the least number of events over which -disk measures; fewer overstate the space")
+	flag.IntVar(&s.events, "events", 5000, "the least number of events over which -disk measures")
 	flag.Func("gather", "the relay's Gather: off, or 1ms to 100ms (default 10ms)", func(text string) (err error) {
 		s.gather, err = parseWait(text)
 		return err
