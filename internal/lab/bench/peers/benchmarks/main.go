@@ -15,46 +15,41 @@ import (
 
 // Paths are relative to the repository.
 const (
-	module      = "internal/lab/bench/peers"
-	resultsFile = ".cache/benchmarks.json"
-	manualPage  = "docs/reference/benchmarks.md"
-	sizingPage  = "docs/operating/sizing.md"
-	readme      = "README.md"
-	chartFile   = "docs/pictures/cost.svg"
+	module       = "internal/lab/bench/peers"
+	resultsFile  = ".cache/benchmarks.json"
+	manualPage   = "docs/reference/benchmarks.md"
+	sizingPage   = "docs/operating/sizing.md"
+	choosingPage = "docs/guide/choosing.md"
+	readme       = "README.md"
+	chartFile    = "docs/pictures/cost.svg"
 )
 
 func main() {
 	root := flag.String("root", "../../../..", "the repository's folder")
-	names := flag.String("parts", "all", "the parts to measure: all, none, or some of purging,disk,cost,latency,chart,backlog,backlog4k,backlog4k3,highest,flood")
+	names := flag.String("parts", "all", "the parts to measure: all, none, or some of "+partNames())
 	brief := flag.Bool("brief", false, "try the command with single runs of a second; their figures mean nothing")
-	var p plan
-	flag.DurationVar(&p.cost, "cost", 4*time.Second, "length of a run of the part cost")
-	flag.DurationVar(&p.length, "length", 3*time.Second, "length of a run of the parts latency and chart")
-	flag.DurationVar(&p.hold, "hold", 30*time.Second, "how long the highest rate must hold")
+	p := fullPlan
+	flag.IntVar(&p.runs, "runs", p.runs, "how often a part repeats its runs")
+	flag.DurationVar(&p.quiet, "quiet", p.quiet, "length of a run of the parts quiet and steps")
+	flag.DurationVar(&p.busy, "busy", p.busy, "length of a run of the parts busy, large and chart")
+	flag.DurationVar(&p.hold, "hold", p.hold, "how long the highest rate of events must hold")
 	flag.Parse()
-	p.costRuns, p.runs = 9, 3
-	p.trial, p.aging = 4*time.Second, 65*time.Second
-	p.purging, p.disk = 30*time.Second, 6*time.Second
-	p.p99 = 100 * time.Millisecond
-	p.backlog = 40_000
-	p.flood, p.floodLength = 100_000, 10*time.Second
 	if *brief {
-		p = plan{costRuns: 1, runs: 1, cost: time.Second, length: time.Second, hold: time.Second, p99: 800 * time.Millisecond, backlog: 2000,
-			flood: 5000, floodLength: time.Second, purging: time.Second, aging: time.Second, disk: time.Second}
+		p = briefPlan
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *root, *names, p.parts()); err != nil {
+	if err := run(ctx, *root, *names, p); err != nil {
 		fmt.Fprintln(os.Stderr, "benchmarks:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, root, names string, parts []part) error {
+func run(ctx context.Context, root, names string, p plan) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unknown arguments %q: name parts with -parts", flag.Args())
 	}
-	chosen, err := choose(parts, names)
+	chosen, err := choose(p.parts(), names)
 	if err != nil {
 		return err
 	}
@@ -66,7 +61,7 @@ func run(ctx context.Context, root, names string, parts []part) error {
 		return err
 	}
 	if len(chosen) > 0 {
-		if err := measure(ctx, chosen, all); err != nil {
+		if err := measure(ctx, chosen, p.brief, all); err != nil {
 			return err
 		}
 	}
@@ -74,6 +69,14 @@ func run(ctx context.Context, root, names string, parts []part) error {
 		return fmt.Errorf("the pages are unchanged, since %s has no results: run make benchmarks", resultsFile)
 	}
 	return writePages(all)
+}
+
+func partNames() string {
+	var names []string
+	for _, p := range fullPlan.parts() {
+		names = append(names, p.name)
+	}
+	return strings.Join(names, ",")
 }
 
 func choose(parts []part, names string) (chosen []part, _ error) {
@@ -94,17 +97,18 @@ func choose(parts []part, names string) (chosen []part, _ error) {
 }
 
 // measure runs the parts and saves each one's results. If a part fails, the others still run.
-func measure(ctx context.Context, parts []part, all results) error {
+func measure(ctx context.Context, parts []part, brief bool, all results) error {
 	var total time.Duration
 	for _, p := range parts {
-		logf("%-8s about %4.1f min", p.name, p.estimate.Minutes())
+		logf("%-10s about %4.1f min", p.name, p.estimate.Minutes())
 		total += p.estimate
 	}
-	logf("%-8s about %4.1f min", "in all", total.Minutes())
+	logf("%-10s about %4.1f min", "in all", total.Minutes())
 	from, err := findOrigin(ctx)
 	if err != nil {
 		return err
 	}
+	from.Brief = brief
 	// The programs are built now, so that a later edit cannot reach a part.
 	programs, err := os.MkdirTemp("", "jetmesh-benchmarks-")
 	if err != nil {

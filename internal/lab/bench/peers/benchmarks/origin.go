@@ -19,6 +19,7 @@ import (
 type origin struct {
 	Commit   string `json:"commit"`
 	Changed  bool   `json:"changed"` // the code differed from the commit's
+	Brief    bool   `json:"brief"`   // the part ran with -brief
 	Machine  string `json:"machine"`
 	Versions string `json:"versions"`
 }
@@ -50,8 +51,9 @@ func findOrigin(ctx context.Context) (origin, error) {
 		Commit:  ask("git", "rev-parse", "--short=8", "HEAD"),
 		Changed: ask("git", "status", "--porcelain", "--", ".", ":!*.md", ":!"+chartFile) != "",
 		Machine: fmt.Sprintf("%d cores (%s) and %.0f GB", runtime.NumCPU(), find("/proc/cpuinfo", `model name\s*: (.*)`), kB/(1<<20)),
-		Versions: fmt.Sprintf("Postgres %s, nats-server %s, River %s and Go %s", server,
-			version("github.com/nats-io/nats-server/v2"), version("github.com/riverqueue/river"), strings.TrimPrefix(runtime.Version(), "go")),
+		Versions: fmt.Sprintf("Postgres %s, nats-server %s, River %s, DBOS %s and Go %s", server,
+			version("github.com/nats-io/nats-server/v2"), version("github.com/riverqueue/river"),
+			version("github.com/dbos-inc/dbos-transact-golang"), strings.TrimPrefix(runtime.Version(), "go")),
 	}
 	return o, errors.Join(errs...)
 }
@@ -63,6 +65,9 @@ func (all results) commits(parts []string) string {
 		commit := "commit `" + all[name].Commit + "`"
 		if all[name].Changed {
 			commit += " with uncommitted changes"
+		}
+		if all[name].Brief {
+			commit += " in a trial run, whose figures mean nothing"
 		}
 		if !slices.Contains(commits, commit) {
 			commits = append(commits, commit)

@@ -16,33 +16,44 @@ func compareDisk(ctx context.Context, s settings) ([]result, error) {
 
 // growth vacuums after each second of load, so that new rows reuse the space of dead ones, as they do in a table that
 // autovacuum has kept for days. The first second uses up what the warm-up has left free, and does not count.
-func (m *measurement) growth(ctx context.Context) (r result, err error) {
-	before, err := m.vacuumed(ctx)
+func (m *measurement) growth(ctx context.Context) (result, error) {
+	if _, err := m.on.library.Exec(ctx, `create extension pg_freespacemap`); err != nil {
+		return result{}, fmt.Errorf("create the extension pg_freespacemap: %w", err)
+	}
+	if _, err := m.vacuumed(ctx); err != nil {
+		return result{}, err
+	}
+	_, before, err := m.growForASecond(ctx)
 	if err != nil {
-		return r, err
+		return result{}, err
 	}
+	uncounted := m.load.written
+	var seconds []result
 	var now space
-	var uncounted int
-	for second := range 1 + int(m.length.Seconds()) {
-		if r, err = m.tryToHold(ctx, m.entry.rate, time.Second, false); err != nil {
-			return r, err
+	for m.load.written-uncounted < m.events {
+		var r result
+		r, now, err = m.growForASecond(ctx)
+		if err != nil {
+			return result{}, err
 		}
-		if now, err = m.vacuumed(ctx); err != nil {
-			return r, err
-		}
-		if second == 0 {
-			before = now
-			uncounted = m.load.written
-		}
+		seconds = append(seconds, r)
 	}
-	if time.Since(m.began) >= retention {
-		return r, errors.New("some events may have been purged: lower -length or the rate")
-	}
-	events := int64(m.load.written - uncounted)
+	r := medians(seconds)
+	r.Events = m.load.written - uncounted
+	events := int64(r.Events)
 	r.Tables = (now.tables - before.tables) / events
 	r.Inbox = (now.inbox - before.inbox) / events
 	r.Streams = (now.streams - before.streams) / events
 	return r, nil
+}
+
+func (m *measurement) growForASecond(ctx context.Context) (result, space, error) {
+	r, err := m.tryToHold(ctx, m.entry.rate, time.Second, false)
+	if err != nil {
+		return result{}, space{}, err
+	}
+	used, err := m.vacuumed(ctx)
+	return r, used, err
 }
 
 // vacuumed returns the space in use once all events are settled, and the tables are vacuumed.
@@ -70,9 +81,16 @@ func (m *measurement) awaitSettled(ctx context.Context) error {
 // space is the bytes of a contender's tables with their indexes, of the inbox among them, and of the files of NATS.
 type space struct{ tables, inbox, streams int64 }
 
+// Postgres extends a contended table by up to 4 MB at once. Such empty pages would distort a short run, so they do not count.
 const selectTableBytes = `
-select coalesce(sum(pg_total_relation_size(relid)), 0)::bigint, coalesce(sum(pg_total_relation_size(relid)) filter (where relname = 'inbox'), 0)::bigint
-from pg_stat_user_tables where schemaname <> 'shop'`
+with tables as (
+	select c.relname, pg_total_relation_size(c.oid) - 8192 * (
+		select count(*)
+		from unnest(array[c.oid, nullif(c.reltoastrelid, 0)]) heap, pg_freespace(heap::regclass)
+		where avail >= 8160) as bytes
+	from pg_stat_user_tables t join pg_class c on c.oid = t.relid
+	where t.schemaname <> 'shop' and c.relkind = 'r')
+select coalesce(sum(bytes), 0)::bigint, coalesce(sum(bytes) filter (where relname = 'inbox'), 0)::bigint from tables`
 
 func (on *servers) stored(ctx context.Context) (s space, err error) {
 	if err := on.library.QueryRow(ctx, selectTableBytes).Scan(&s.tables, &s.inbox); err != nil {
