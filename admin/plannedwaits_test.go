@@ -141,6 +141,44 @@ func TestJobsThatAlwaysTakeLongGetNoNotice(t *testing.T) {
 	})
 }
 
+// A deploy's gate may run doctor with --strict.
+func TestDoctorDoesNotWarnOfALongJobAmongQuickOnes(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+			if d.AggregateID == "large" {
+				return retry.Sleep(ctx, 5*time.Minute)
+			}
+			return retry.Sleep(ctx, time.Second)
+		})
+		sub.Concurrency = 1
+		o.Handle(sub)
+		o.writeFor("export", "1", "large", "2", "3")
+		time.Sleep(2 * time.Minute)
+		o.expectHealth("export", "stalled notice")
+		for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
+			if f.Subject == "export" && f.Level != "ok" {
+				t.Errorf("doctor says: %s", f.Found)
+			}
+		}
+	})
+}
+
+func TestChartsCountPostponedEventsAsRetrying(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		o.Handle(mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+			return mesh.Postpone(time.Hour, errors.New("not paid yet"))
+		}))
+		o.write("shipping", 2)
+		time.Sleep(3 * time.Minute)
+		points := look[client.Charts](o, "/charts").Points
+		if !slices.ContainsFunc(points, func(p client.ChartPoint) bool { return p.Retrying != nil && *p.Retrying == 2 }) {
+			t.Errorf("none of %d points has 2 retrying events", len(points))
+		}
+	})
+}
+
 func TestOrderedEventThatIsPostponedAfterAFailureIsNoFailure(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

@@ -128,7 +128,7 @@ func (s *Handlers) failureCounts(snap *snapshot.Snapshot) *charts.Failures {
 		return nil
 	}
 	all := snap.Tally(s.Failures).Totals(snap).All
-	return &charts.Failures{Retrying: all.Retrying - all.Planned, Exhausted: all.Exhausted}
+	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
 }
 
 // newMarks returns the chart marks (replays, pauses, resumes) for new audit entries. It reads the audit log, because

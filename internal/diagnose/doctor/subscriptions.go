@@ -141,7 +141,7 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 			continue
 		}
 		f.Found += "; it " + c.Evidence
-		if f.Level == OK && !c.MayBeUsual && (c.State != subhealth.Paused || d.Lag() > 0) {
+		if f.Level == OK && !c.InTime && (c.State != subhealth.Paused || d.Lag() > 0) {
 			f = f.level(conditionFinding("", "", c).Level, "%s", c.Remedy)
 		}
 	}

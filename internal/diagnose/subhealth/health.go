@@ -29,14 +29,14 @@ type Condition struct {
 	Since    time.Time `json:"since,omitzero"`
 	State    string    `json:"state"`
 
-	Outage     bool           `json:"-"` // events wait, and none can be handled
-	Unhandled  bool           `json:"-"` // events wait for a handler of their type
-	Overtime   bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
-	MayBeUsual bool           `json:"-"` // runs are long, but their process has finished none to compare them with
-	Endpoint   string         `json:"-"` // the id of the webhook endpoint whose state this is
-	Replay     string         `json:"-"` // the command line of the replay that this endpoint is owed
-	Service    string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
-	Facts      map[string]any `json:"-"` // for doctor's JSON
+	Outage    bool           `json:"-"` // events wait, and none can be handled
+	Unhandled bool           `json:"-"` // events wait for a handler of their type
+	Overtime  bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
+	InTime    bool           `json:"-"` // runs are long, but within their Timeout, so `doctor --strict` passes
+	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
+	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed
+	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
+	Facts     map[string]any `json:"-"` // for doctor's JSON
 }
 
 // The states. Causes come before their consequences.

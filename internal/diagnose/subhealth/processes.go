@@ -177,7 +177,7 @@ func (s *subject) hangingSlots() {
 			}
 			if s.waiting-s.waitingAsPlanned() > slots {
 				s.add(Condition{
-					State: Stalled, Level: Notice, Since: b.Since, Remedy: remedy, MayBeUsual: !b.Stuck && b.Usual == 0,
+					State: Stalled, Level: Notice, Since: b.Since, Remedy: remedy, InTime: true,
 					Evidence: fmt.Sprintf("has long runs in all slots %s, and has been handling event %s for %s", where, b.EventID, minutes(s.Now.Sub(b.Since))),
 				})
 			}

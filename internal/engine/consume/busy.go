@@ -24,8 +24,8 @@ const hangFactor = 10
 // noteBusy counts the runs among the deliveries, and finds the oldest. It counts if it is long, or follows a long one: if that has failed,
 // NATS has still seen no ack.
 func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
-	busy := roster.Busy{Subscription: r.sub.Name, Usual: r.load.meanRunTime()}
-	running, hangsAfter := 0, max(roster.BusyAfter, hangFactor*busy.Usual)
+	busy := roster.Busy{Subscription: r.sub.Name}
+	running, hangsAfter := 0, max(roster.BusyAfter, hangFactor*r.load.meanRunTime())
 	for _, d := range deliveries {
 		run, found := d.currentRun()
 		if !found {
