@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/compat"
+	"jetmesh/internal/jsonx/jsonfields"
 )
 
 // keepUnknown returns changed plus the stored fields that the Go type does not know. During a deploy, these fields
@@ -39,8 +40,7 @@ func keepUnknown[S any](stored, known, changed json.RawMessage) json.RawMessage 
 	return result
 }
 
-// decodesLike reports whether merged holds the value that changed encodes. Neither comparison is enough alone: an
-// encoding may vary, and a value may have parts that are not encoded.
+// decodesLike reports whether merged holds the value that changed encodes.
 func decodesLike[S any](merged, changed json.RawMessage) bool {
 	got, err := decodeData[S](merged)
 	if err != nil {
@@ -50,7 +50,40 @@ func decodesLike[S any](merged, changed json.RawMessage) bool {
 		return true
 	}
 	want, err := decodeData[S](changed)
-	return err != nil || reflect.DeepEqual(got, want) || encodeAlike(reflect.ValueOf(&got), reflect.ValueOf(&want))
+	return err != nil || storeAlike(reflect.ValueOf(&got), reflect.ValueOf(&want))
+}
+
+// storeAlike compares two decoded values, and then their stored parts. One part's encoding may vary, while another part
+// has state that is not encoded.
+func storeAlike(a, b reflect.Value) bool {
+	if a.CanInterface() && (reflect.DeepEqual(a.Interface(), b.Interface()) || encodeAlike(a, b)) {
+		return true
+	}
+	if t := reflect.PointerTo(a.Type()); jsonfields.Marshals(t) || jsonfields.MarshalsText(t) { // its fields say nothing
+		return false
+	}
+	alike := false
+	switch a.Kind() {
+	case reflect.Pointer:
+		alike = a.IsNil() == b.IsNil() && (a.IsNil() || storeAlike(a.Elem(), b.Elem()))
+	case reflect.Struct:
+		alike = true
+		for i := 0; alike && i < a.NumField(); i++ {
+			alike = !isStored(a.Type().Field(i)) || storeAlike(a.Field(i), b.Field(i))
+		}
+	case reflect.Slice, reflect.Array:
+		alike = a.Len() == b.Len()
+		for i := 0; alike && i < a.Len(); i++ {
+			alike = storeAlike(a.Index(i), b.Index(i))
+		}
+	case reflect.Map:
+		alike = a.Len() == b.Len()
+		for entry := a.MapRange(); alike && entry.Next(); {
+			other := b.MapIndex(entry.Key())
+			alike = other.IsValid() && storeAlike(entry.Value(), other)
+		}
+	}
+	return alike
 }
 
 // unknownFields says for the path of each unknown field whether to keep it. The items of an array share their paths.

@@ -80,3 +80,24 @@ func TestUnknownFieldStaysBesideAValueWhoseEncodingVaries(t *testing.T) {
 		t.Errorf("got %s, %v; want the tip", got, err)
 	}
 }
+
+// A signed value remembers the JSON that it was read from.
+type signed struct {
+	Secrets []salted
+	Rooms   map[string]*room
+	raw     string
+}
+
+func (s *signed) UnmarshalJSON(data []byte) error {
+	type plain signed
+	s.raw = string(data)
+	return json.Unmarshal(data, (*plain)(s))
+}
+
+func TestUnknownFieldStaysIfNeitherEncodingsNorValuesAreEqual(t *testing.T) {
+	const stored = `{"Secrets":["a"],"Rooms":{"a":{"Beds":3}},"Tip":7}`
+	got, _, err := changeData([]byte(stored), func(s *signed) { s.Rooms["a"].Guests = 1 })
+	if !strings.Contains(string(got), `"Tip":7`) || strings.Contains(string(got), "Beds") || err != nil {
+		t.Errorf("got %s, %v; want the tip, and no beds", got, err)
+	}
+}
