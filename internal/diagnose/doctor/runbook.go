@@ -166,7 +166,7 @@ var descriptions = []struct {
 		{"subscription", "",
 			"`doctor` could not read the state of some subscribers. Try again, as the NATS user `admin`."},
 		{"subscription.lag", "docs/operating/runbook.md#subscription-lag",
-			"A subscriber is 10,000 events (warning) or 100,000 events (error) behind, or one of its events has waited 5 min. The check also reports a subscriber that is paused, stalled, crashing or without a process."},
+			"A subscriber is 10,000 events (warning) or 100,000 events (error) behind, or one of its events has waited 5 min. The check also reports a subscriber that is paused, stalled, crashing or without a process. It mentions a long run within its `Timeout`, but does not warn of it."},
 		{"subscription.pool", "docs/operating/runbook.md#subscription-lag",
 			"A subscriber's transactional handlers get no database connection."},
 		{"subscription.hung", "docs/operating/runbook.md#subscription-lag",
