@@ -50,6 +50,7 @@ type reader struct {
 	aheadPacer queryPacer
 
 	replays, retries, republish, redeliver statusScan // one scan per tracked_status that needs another publish
+	owesScans                              bool       // the next wake-up must scan, even if it is for new rows
 }
 
 // read finds rows and publishes them until ctx ends. Each round does a bounded part of every kind of read, so that a
@@ -132,7 +133,7 @@ func (r *reader) sleep(ctx context.Context, gapPacer *queryPacer) (resting bool,
 	if at, waiting := r.publisher.nextRepeat(); waiting {
 		maxWait = min(maxWait, max(time.Until(at), time.Millisecond))
 	}
-	if r.replays.wanted { // the wake-up may have been for a replay, so do not sleep past the next scan
+	if r.replays.skipped { // the wake-up may have been for a replay, so do not sleep past the next scan
 		maxWait = min(maxWait, max(time.Until(r.replays.next), time.Millisecond))
 	}
 	end, err := r.wake.wait(ctx, maxWait)
@@ -140,7 +141,7 @@ func (r *reader) sleep(ctx context.Context, gapPacer *queryPacer) (resting bool,
 	if end == woken { // perhaps by a late commit
 		gapPacer.resetPause()
 	}
-	return end == rested && !gaps && !r.replays.wanted, err // the probe does not see late commits
+	return end == rested && !gaps && !r.replays.skipped, err // the probe does not see late commits
 }
 
 // A queryPacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds

@@ -39,9 +39,9 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 		if err := r.send(ctx, due); err != nil {
 			return false, err
 		}
-		step.wanted = len(due) > 0 // more may have become due meanwhile
 		found = found || more || len(due) > 0
 	}
+	r.owesScans = r.owesScans || found
 	return found, nil
 }
 
@@ -56,13 +56,16 @@ const (
 // may not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it
 // finds nothing, it takes at most a tenth of the time.
 type statusScan struct {
-	from   int64         // last seq read; 0 at the start of a pass
-	took   time.Duration // query time spent in this pass
-	before time.Duration // the same for the previous pass
-	found  bool          // this pass has found due rows
-	next   time.Time     // earliest start of the next pass
-	wanted bool          // the next pass starts as soon as the pause is over
+	from    int64         // last seq read; 0 at the start of a pass
+	took    time.Duration // query time spent in this pass
+	before  time.Duration // the same for the previous pass
+	found   bool          // this pass has found due rows
+	next    time.Time     // earliest start of the next pass
+	skipped bool          // the latest step did not run, because the pause was not over
 }
+
+// startsPass reports whether the latest step reads the first page. Only such a pass sees every row.
+func (s *statusScan) startsPass() bool { return !s.skipped && s.from == 0 }
 
 // endPass starts the pause after a pass. The quicker of the last two passes sets its length, since one pass may only
 // have met a stalled server.
@@ -97,31 +100,31 @@ type scanStep struct {
 	due  []int64
 }
 
-// stepScans takes a step in each scan whose pause is over, in one round trip.
+// stepScans takes a step in each scan whose pause is over, in one round trip. A wake-up for new rows causes none, unless
+// one of the slower scans is due.
 func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	began := time.Now()
+	asked := r.wake.mayHaveReplays()
+	if !asked && !r.owesScans && began.Before(r.republish.next) && began.Before(r.redeliver.next) {
+		return nil, nil
+	}
 	pause := replayScanPause
 	if r.wake.polls() {
 		pause = min(busyScanPause, max(r.cfg.PollInterval, pause))
 	}
 	probePause := min(r.cfg.PollInterval, maxProbeInterval) / 2 // shorter than the probe's interval
-	// Nothing announces that a retry is due, and the scan is cheap in a round trip that is made anyway.
-	if r.wake.mayHaveReplays() || !began.Before(r.redeliver.next) {
-		r.replays.wanted = true
-		r.retries.wanted = true
-	}
-	r.republish.wanted = true
-	r.redeliver.wanted = true
 	for _, c := range []*scanStep{
 		{statusScan: &r.replays, state: store.TrackReplay, pause: pause},
 		{statusScan: &r.retries, state: store.TrackRetry, pause: pause},
 		{statusScan: &r.republish, state: store.TrackRepublish, pause: probePause},
 		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: probePause},
 	} {
-		if c.from > 0 || c.wanted && !began.Before(c.next) {
+		c.skipped = c.from == 0 && began.Before(c.next)
+		if !c.skipped {
 			steps = append(steps, c)
 		}
 	}
+	r.owesScans = !r.replays.startsPass() || !r.retries.startsPass()
 	if len(steps) == 0 {
 		return nil, nil
 	}

@@ -82,6 +82,22 @@ func TestReplayThatCommitsWithAnEventIsSentAtOnce(t *testing.T) {
 	})
 }
 
+func TestRetryThatIsDueJustAfterAnotherDoesNotWaitForTheProbe(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env, handled := restingRelay(t, func(*pgx.ConnConfig) {})
+		exec(t, env, `select mesh.write('orders', 'order.created', 'order', 'O-2', '1')`)
+		<-handled
+		time.Sleep(10 * time.Second)
+		exec(t, env, `update mesh.outbox set status = 'failed', tracked_status = 'retry', generation = 1, next_retry_at = now() + (seq - 1) * interval '30 ms';
+			notify mesh_outbox`)
+		first := <-handled
+		if gap := (<-handled).Sub(first); gap > 60*time.Millisecond {
+			t.Errorf("the second retry was handled %s after the first, want about the pause between two scans", gap)
+		}
+	})
+}
+
 func TestOnlyOutcomesOfAFlowWaitForEachOtherAtALowRate(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
