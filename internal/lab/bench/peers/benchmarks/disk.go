@@ -22,6 +22,9 @@ func (s sample) contender() string {
 
 // rate keeps two cores from falling behind.
 func (s sample) rate() int {
+	if s.event == large { // River must keep up too
+		return 100
+	}
 	rate := 500
 	if s.event.subscribers > 1 {
 		rate /= 2

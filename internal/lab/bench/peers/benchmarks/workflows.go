@@ -8,7 +8,7 @@ type workflow struct {
 	busyRate    int // a little below its highest rate on two cores
 }
 
-var workflows = []workflow{{"saga", "Durable saga", 300}, {"flow", "Flow", 100}, {"dbos", "DBOS workflow", 300}}
+var workflows = []workflow{{"saga", "Durable saga", 250}, {"flow", "Flow", 80}, {"dbos", "DBOS workflow", 300}}
 
 const workflowRate = 10
 

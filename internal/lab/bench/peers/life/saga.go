@@ -14,21 +14,27 @@ type sagaOrder struct{ saga.AggregateRoot }
 // A stepRequest asks for the invoice of one step of a workflow.
 type stepRequest struct{ Number, Step int }
 
+// A sagaRequest has the order in the first step. So the saga stores the order once, as a flow and DBOS do.
+type sagaRequest struct {
+	stepRequest
+	Order *order `json:",omitempty"`
+}
+
 // newSaga makes a durable saga. Each step passes a barrier, so that it has its effect once, as in the other workflows.
 func newSaga(ctx context.Context, on *servers, _ settings) (contender, error) {
 	if err := migrateOutbox(ctx, on); err != nil {
 		return contender{}, err
 	}
 	billing := saga.Participant{DB: on.handlers}
-	bill := saga.Action[*sagaOrder, stepRequest, struct{}]{
+	bill := saga.Action[*sagaOrder, sagaRequest, struct{}]{
 		Code: "bill",
-		Forward: func(ctx context.Context, key saga.Key, _ *sagaOrder, r stepRequest) (struct{}, error) {
+		Forward: func(ctx context.Context, key saga.Key, _ *sagaOrder, r sagaRequest) (struct{}, error) {
 			return struct{}{}, billing.Forward(ctx, key.String(), func(tx pgx.Tx) error {
 				_, err := tx.Exec(ctx, insertInvoice, r.Number, r.Step)
 				return err
 			})
 		},
-		Compensate: func(context.Context, saga.Key, stepRequest, *struct{}) error { return nil }, // a failed saga ends the benchmark
+		Compensate: func(context.Context, saga.Key, sagaRequest, *struct{}) error { return nil }, // a failed saga ends the benchmark
 	}
 	executor, err := saga.New(saga.Config{Pool: on.writers, Durable: true, Actions: saga.Actions{bill}, Logger: errorLog})
 	if err != nil {
@@ -37,7 +43,11 @@ func newSaga(ctx context.Context, on *servers, _ settings) (contender, error) {
 	commit := func(ctx context.Context, o order) error {
 		aggregate := new(sagaOrder)
 		for step := range steps {
-			aggregate.Require(stepRequest{o.Number, step})
+			request := sagaRequest{stepRequest: stepRequest{o.Number, step}}
+			if step == 0 {
+				request.Order = &o
+			}
+			aggregate.Require(request)
 		}
 		err := saga.Execute(ctx, executor, saga.Work[*sagaOrder]{
 			ID: strconv.Itoa(o.Number), Aggregate: aggregate,
