@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(func() int { return pgtest.Run(m) })) }
 
 // releases has the schema version of each release.
-var releases = map[string]int{"0.1": 3, "0.2": 13, "0.3": 24, "0.4": 29, "0.5": 37, "0.6": 43}
+var releases = map[string]int{"0.1": 3, "0.2": 13, "0.3": 24, "0.4": 29, "0.5": 37, "0.6": 43, "0.7": 45}
 
 // lastPatch is the last migration that changes a function by patching its text.
 const lastPatch = 37
