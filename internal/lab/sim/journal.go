@@ -46,6 +46,7 @@ type run struct {
 type serviceStart struct {
 	settings       settings
 	began, started time.Time
+	instance       *instance
 }
 
 // acted notes that a feature has had an effect in this run.

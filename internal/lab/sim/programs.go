@@ -70,7 +70,7 @@ func runService(ctx context.Context, i *instance) error {
 			parts.Go(func() error { return work(ctx) })
 		}
 		if m.WaitStarted(ctx) == nil {
-			w.journal.add(func(j *journal) { j.starts = append(j.starts, serviceStart{i.settings, began, time.Now()}) })
+			w.journal.add(func(j *journal) { j.starts = append(j.starts, serviceStart{i.settings, began, time.Now(), i}) })
 		}
 		return parts.Wait()
 	})

@@ -75,10 +75,8 @@ func reset(w *world, l line) bool {
 	if unchanged {
 		return false
 	}
-	// A call may only report an earlier request that has finished unseen, unless a process has started since that.
-	continues := state.asked > 0 && (before == state.emptied || !state.last().done && !slices.ContainsFunc(handled.starts, func(s serviceStart) bool {
-		return s.began.After(state.last().answered) && len(w.instances("handler")) > 0
-	}))
+	// A call may only report an earlier request that has finished unseen, unless there was a deploy since.
+	continues := state.asked > 0 && (before == state.emptied || !state.last().done && !w.deployedSince(handled, state.last().answered))
 	state.emptied = before
 	state.asked++
 	stateOf[rebuildState](w).ever = true
@@ -88,6 +86,13 @@ func reset(w *world, l line) bool {
 		w.fail("misinformed", "reset", "it has succeeded, but the read model was not emptied")
 	}
 	return answer.Done
+}
+
+// deployedSince reports whether a handler process that still runs has started after t.
+func (w *world) deployedSince(f *facts, t time.Time) bool {
+	return slices.ContainsFunc(f.starts, func(s serviceStart) bool {
+		return s.began.After(t) && slices.Contains(w.instances("handler"), s.instance)
+	})
 }
 
 // askForReset uses the admin API, or the command if the line limits its wait. That resets from the oldest event.
