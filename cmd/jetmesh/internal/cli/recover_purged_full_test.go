@@ -52,7 +52,8 @@ func TestOwedReplayNamesItsPurgedEvents(t *testing.T) {
 			stopRelay()
 			must(m.Pool.Exec(t.Context(), c.purge))(t)
 
-			until := time.Now().Add(time.Second).Truncate(time.Second)
+			// The last second is replayed twice, and no relay runs in between. So it must not hold the event.
+			until := time.Now().Add(2 * time.Second).Truncate(time.Second)
 			period := owedreplay.Period{Endpoint: id, Since: until.Add(-24 * time.Hour), Until: until}
 			bucket := mesh.Documents{Mesh: m.admin.Service.Mesh, Bucket: m.admin.Service.Mesh.Names.AdminBucket()}
 			must(bucket.Put(t.Context(), "owed-replay."+id, must(json.Marshal(period))(t), 0, 0))(t)
