@@ -162,6 +162,9 @@ func restorePayments(w *world, l line) bool {
 	if len(rows) != 1 || rows[0].EventType != collect.Type || !settled(rows[0]) || !w.isWell() || len(*stateOf[operatorTraps](w)) > 0 {
 		return false
 	}
+	if time.Since(w.readerOrStandIn(collect.Consumer).refilledAt) <= w.settings.duration("dedupe") {
+		return false // the stream would drop this refill as a repeat of the last
+	}
 	request, err := w.admin(w.databases[0]).GetEvent(call(), rows[0].Id)
 	if err != nil {
 		return false

@@ -24,6 +24,7 @@ type reader struct {
 	excused      map[string]string // why it may miss a mark
 	repeats      map[string]int    // how many further effects operators have asked for
 	rebuilds     int               // that may send a tap any published event again
+	refilledAt   time.Time         // when its last refill ended
 }
 
 // anyMark stands for all marks.

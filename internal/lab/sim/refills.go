@@ -32,6 +32,7 @@ func refill(w *world, l line) bool {
 		done, err = op.RefillWith(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
 		return err
 	})
+	r.refilledAt = time.Now()
 	if r.repeats != nil && (err != nil || done != outbox.Refilled{}) {
 		w.resend(handled, r)
 		for _, e := range w.events {
