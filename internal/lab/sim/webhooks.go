@@ -43,7 +43,8 @@ var webhooks = feature{
 	start:  startWebhooks,
 	booted: createEndpoint,
 	heal: func(w *world) {
-		if w.reader("hook") != nil && w.wipedSince(w.began) {
+		if w.reader("hook") != nil && w.settings["hook-queue"] == "yes" && w.wipedSince(w.began) {
+			w.applyTopology() // no relay may have done it yet
 			check(w.applyQueues())
 		}
 	},
