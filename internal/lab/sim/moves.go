@@ -60,7 +60,9 @@ func move(w *world, _ line) bool {
 		return err
 	})
 	if state.err != nil {
-		if strings.Contains(state.err.Error(), "has no inbox note") { // refused before any change
+		refused := strings.Contains(state.err.Error(), "has no inbox note")
+		mustRepeat := strings.Contains(state.err.Error(), "stay paused") // an earlier try has paused them
+		if refused && !mustRepeat {
 			state.to = ""
 		}
 		return false
