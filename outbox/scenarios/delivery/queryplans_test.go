@@ -140,9 +140,9 @@ func TestRelayReadsNoMoreOfALargeTableThanItNeeds(t *testing.T) {
 		}
 		most := 1001.0 // a portion of the purge, the largest of those that are read again and again
 		for _, some := range []string{
-			"as stranded", // a portion of the search along all rows
-			"with u as",   // failed ones, once a minute
-			"as due from", // a portion of those that may be published again
+			"as stranded",        // a portion of the search along all rows
+			"with u as",          // failed ones, once a minute
+			"filter (where due)", // a portion of those that may be published again
 		} {
 			if strings.Contains(last.sql, some) {
 				most = each + 500
