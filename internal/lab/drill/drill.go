@@ -67,6 +67,8 @@ type drill struct {
 	truncated atomic.Int64 // how often the outbox was emptied
 	unsettled bool         // a truncate gave up waiting for events to settle
 
+	lostPrimaries atomic.Int64 // failovers, counted before the standby answers
+
 	mu               sync.Mutex
 	wipes, failovers []span
 	hookOutages      []span    // from a wipe until the webhooks were restored

@@ -82,6 +82,7 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	if err := pg.Kill(); err != nil {
 		return err
 	}
+	d.lostPrimaries.Add(1)
 	// Restart the promoted data at the old address, as if a DNS name had been switched.
 	if err := errors.Join(standby.Promote(context.WithoutCancel(ctx)), standby.Stop()); err != nil {
 		return err

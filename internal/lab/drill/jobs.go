@@ -59,11 +59,14 @@ func (d *drill) login(ctx context.Context, process string) (*client.Client, erro
 	return client.New(client.Config{URL: "http://" + d.adminAddresses[process], Token: token, Timeout: 10 * time.Second})
 }
 
+// rowRemovals counts the faults that remove outbox rows. A failover loses the latest copies of published events.
+func (d *drill) rowRemovals() int64 { return d.truncated.Load() + d.lostPrimaries.Load() }
+
 // runJob runs one replay job and checks its result.
 func (d *drill) runJob(ctx context.Context, c *client.Client, process string) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	truncated := d.truncated.Load()
+	removals := d.rowRemovals()
 	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{workload.Replayed, workload.HoldingSubscriber}}, Reason: "drill"})
 	if err == nil {
 		job, err = c.Wait(ctx, job.Id, nil)
@@ -71,9 +74,9 @@ func (d *drill) runJob(ctx context.Context, c *client.Client, process string) er
 	if err != nil {
 		return err
 	}
-	// A job may refuse an event that an earlier job replayed, but only a truncate explains not_found.
+	// A job may refuse an event that an earlier job replayed, but only a removal of rows explains not_found.
 	for _, r := range job.Refused {
-		if r.Code == "not_found" && d.truncated.Load() == truncated {
+		if r.Code == "not_found" && d.rowRemovals() == removals {
 			d.addFinding(Finding{Rule: "job", EventID: r.Id, Text: fmt.Sprintf("was not found by job %s of %s, which had selected it", job.Id, process)})
 			break
 		}
