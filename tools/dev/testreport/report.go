@@ -69,10 +69,14 @@ func (r *report) endPackage(name string, failed bool) {
 	delete(r.running, name)
 	r.packages++
 	unpassed := r.count(events)
+	ended := map[string]bool{} // go test files the last words of a process under the test that has just passed
 	for _, e := range events {
 		shown := e.Test == "" && strings.HasPrefix(e.Output, "ok ")
 		if failed {
-			shown = e.Test == "" || unpassed[e.topLevel()] || len(unpassed) == 0
+			shown = e.Test == "" || unpassed[e.topLevel()] || len(unpassed) == 0 || ended[e.Test]
+		}
+		if strings.HasPrefix(e.Output, "--- PASS") || strings.HasPrefix(e.Output, "--- SKIP") {
+			ended[e.Test] = true
 		}
 		if shown && !r.verbose {
 			fmt.Fprint(r.out, e.Output)

@@ -21,23 +21,27 @@ func TestReportShowsFailuresAndHowToRepeatThem(t *testing.T) {
 			func TestBad(t *testing.T) { t.Run("case", func(t *testing.T) { t.Error("wrong sum") }) }
 			func TestAbsent(t *testing.T) { t.Skip("needs a printer") }`),
 		"crash/x_test.go": tests(`func TestCrash(t *testing.T) { go panic("out of paper"); select {} }`),
-		"typo/x_test.go":  tests(`func TestTypo(t *testing.T) { misspelt() }`),
-		"untested/x.go":   {Data: []byte("package p\n")},
+		"exit/x_test.go": {Data: []byte(`package p; import ("os"; "testing"; "time")
+			var began = make(chan int)
+			func TestHang(t *testing.T) { t.Parallel(); close(began); time.Sleep(time.Second); println("out of ink"); os.Exit(1) }
+			func TestQuick(t *testing.T) { t.Parallel(); <-began }`)},
+		"typo/x_test.go": tests(`func TestTypo(t *testing.T) { misspelt() }`),
+		"untested/x.go":  {Data: []byte("package p\n")},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out strings.Builder
 	r := newReport(&out, "make test")
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-vet=off", "./...")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-vet=off", "-parallel=2", "./...")
 	cmd.Dir = dir
 	cmd.Stdout = r
 	if cmd.Run() == nil {
 		t.Fatal("the tests passed; want failures")
 	}
 	r.summarize(0)
-	contains(t, out.String(), "wrong sum", "out of paper", "undefined: misspelt", "skipped m/mixed TestAbsent", "needs a printer",
-		"make test PKG=m/mixed RUN='TestBad'\n", "make test PKG=m/crash RUN='TestCrash'\n", "make test PKG=m/typo\n", "1 passed, 3 failed, 1 skipped")
+	contains(t, out.String(), "wrong sum", "out of paper", "out of ink", "undefined: misspelt", "skipped m/mixed TestAbsent", "needs a printer",
+		"make test PKG=m/mixed RUN='TestBad'\n", "make test PKG=m/crash RUN='TestCrash'\n", "make test PKG=m/typo\n", "2 passed, 4 failed, 1 skipped")
 	if strings.Contains(out.String(), "chatter") || strings.Contains(out.String(), "no test files") {
 		t.Errorf("got\n%s\nwant nothing about passed tests or untested packages", &out)
 	}
