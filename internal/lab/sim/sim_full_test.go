@@ -14,7 +14,6 @@ import (
 	"runtime/pprof"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -61,15 +60,27 @@ func playEach[T any](t *testing.T, list []T, play func(*player, T)) {
 	for range cap(players) {
 		players <- newPlayer(t)
 	}
-	var playing sync.WaitGroup
 	for _, item := range list {
-		p := <-players
-		playing.Go(func() {
+		p := awaitPlayer(players)
+		go func() {
 			defer func() { players <- p }()
 			play(p, item)
-		})
+		}()
 	}
-	playing.Wait()
+	for range cap(players) {
+		awaitPlayer(players)
+	}
+}
+
+// awaitPlayer wakes now and then, so that leaktest takes no slow history for a hanging test. A history has its own limit.
+func awaitPlayer(idle <-chan *player) *player {
+	for {
+		select {
+		case p := <-idle:
+			return p
+		case <-time.After(10 * time.Second):
+		}
+	}
 }
 
 // A recording is a history with the result and the log of one run.
