@@ -27,6 +27,7 @@ func startFlow(w *world, l line) bool {
 		version = w.settingsOf(w.process(canaryName))
 	}
 	r.steps = version["steps"]
+	r.field = version["field"]
 	state.flows = append(state.flows, r)
 	exists, data := false, shipment{Mark: r.mark, Script: r.script, Card: l.arg("card"), Began: r.began, Cents: price}
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
@@ -212,5 +213,29 @@ func onFlow(act func(*client.Client, string) (client.FlowDetail, error)) func(*w
 func (w *world) eraseFlows(order string) {
 	for _, r := range stateOf[flowState](w).flows {
 		r.erased = r.erased || r.order == order
+	}
+}
+
+// deployForAllFlows deploys the version that understands every flow. A version may have started a flow although none of
+// its handlers has run.
+func deployForAllFlows(w *world) {
+	used := map[string]bool{}
+	for _, s := range w.observe().launches {
+		used[s.settings["field"]] = true
+		used[s.settings["steps"]] = true
+	}
+	for _, r := range stateOf[flowState](w).flows {
+		used[r.field] = true
+		used[r.steps] = true
+	}
+
+	switch {
+	case used["mills"]:
+		w.deploy("field", "mills")
+	case used["amount"] || used["converted"]:
+		w.deploy("field", "converted")
+	}
+	if used["all"] {
+		w.deploy("steps", "all")
 	}
 }

@@ -20,7 +20,7 @@ type flowState struct {
 
 type flowRecord struct {
 	mark, order, script string
-	steps               string // of the version that has started it
+	steps, field        string // of the version that has started it
 	erased              bool
 	began, committed    time.Time // of the transaction that starts it
 	caused              time.Time // when the event happened whose handler starts it, or else began
@@ -111,9 +111,9 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 	case "no_return":
 		return (r.script == "unbilled" || waited) && unrepaired
 	case "data_changed":
-		return f.hasRunOtherThan("field", "cents") && unrepaired
+		return (r.field != "cents" || f.hasRunOtherThan("field", "cents")) && unrepaired
 	case "newer_data":
-		return f.hasRun("field", "mills") && unrepaired
+		return (r.field == "mills" || f.hasRun("field", "mills")) && unrepaired
 	case "unknown_step":
 		return mixed && unrepaired
 	case "erased":

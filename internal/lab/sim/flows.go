@@ -79,15 +79,7 @@ var flows = feature{
 			w.readerOrStandIn("flow-ship").stopped = "paused"
 		}
 		pauses.repair(w) // of a rebuild
-		launched := w.observe()
-		if launched.hasRun("field", "mills") { // these versions understand all others' flows
-			w.deploy("field", "mills")
-		} else if launched.hasRunOtherThan("field", "cents") {
-			w.deploy("field", "converted")
-		}
-		if launched.hasRunOtherThan("steps", "plain") {
-			w.deploy("steps", "all")
-		}
+		deployForAllFlows(w)
 		api := w.admin(w.databases[0])
 		list, _ := all(api.Flows(call())) // the next round tries again
 		for _, f := range list {
