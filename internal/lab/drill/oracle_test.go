@@ -325,3 +325,23 @@ func TestReportEndsWithTheVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestReportShowsARareFindingAfterManyOfAnotherRule(t *testing.T) {
+	var r Report
+	for i := range 100 {
+		r.Findings = append(r.Findings, Finding{"webhook", fmt.Sprint("late-", i), "took 6m"})
+	}
+	r.Findings = append(r.Findings, Finding{"webhook-order", "early", "came first"})
+	r.addDetails(Evidence{})
+
+	var out strings.Builder
+	r.Write(&out)
+	for _, want := range []string{"WRONG: webhook-order: event early came first\n", "\nevent early\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing in\n%s", want, out.String())
+		}
+	}
+	if strings.Contains(out.String(), "late-99") {
+		t.Errorf("the report shows every finding of the frequent rule:\n%s", out.String())
+	}
+}

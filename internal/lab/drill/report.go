@@ -73,7 +73,11 @@ func (r *Report) countFeatures(e Evidence) {
 	r.Features.TappedFirst = len(tapped)
 }
 
-const maxFindingsShown = 40
+// The limits hold for each rule, so that a rule that fails in bulk hides no other.
+const (
+	maxFindingsShown  = 20
+	maxEventsDetailed = 4
+)
 
 // Clean reports whether the drill has no findings.
 func (r Report) Clean() bool { return len(r.Findings) == 0 }
@@ -109,9 +113,9 @@ func (r Report) Write(w io.Writer) {
 		fmt.Fprintf(w, "soak: ended by itself and was started again: %s\n", exit)
 	}
 	byRule := map[string]int{}
-	for i, f := range r.Findings {
+	for _, f := range r.Findings {
 		byRule[f.Rule]++
-		if i < maxFindingsShown {
+		if byRule[f.Rule] <= maxFindingsShown {
 			fmt.Fprintf(w, "soak: WRONG: %s\n", f)
 		}
 	}
@@ -134,16 +138,14 @@ func (r Report) Write(w io.Writer) {
 
 // addDetails collects the history of the first events with findings.
 func (r *Report) addDetails(e Evidence) {
-	const maxEvents = 10
 	seen := map[string]bool{}
+	byRule := map[string]int{}
 	for _, f := range r.Findings {
-		if strings.HasSuffix(f.Rule, "order") && len(seen) > maxEvents/2 {
-			continue // order findings come in bulk and explain themselves, so leave room for other rules
-		}
-		if f.EventID == "" || seen[f.EventID] || len(seen) == maxEvents {
+		if f.EventID == "" || seen[f.EventID] || byRule[f.Rule] == maxEventsDetailed {
 			continue
 		}
 		seen[f.EventID] = true
+		byRule[f.Rule]++
 		r.Details = append(r.Details, "event "+f.EventID)
 		for _, row := range e.Rows {
 			if row.EventID == f.EventID {
