@@ -114,7 +114,7 @@ SEED ?= 1
 CLUSTER ?= 1
 
 soak: postgres ## run the drill, which kills real processes: DURATION=20m SEED=1 CLUSTER=3
-	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
+	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER) $(FLAGS)
 
 soak-tests: setup # the tests that take long
 	$(WORKSPACE) go test $(call part,all) -tags full,soak -run Soak -timeout 1h -count 1 -v $(ALL)
