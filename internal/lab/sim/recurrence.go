@@ -193,7 +193,7 @@ func (w *world) adoptOccurrences(amidOperator bool) {
 				committed = time.Now()
 			}
 			w.events = append(w.events, &event{payload: o.Payload, outbox: db, consumer: o.Consumer, kind: eventTypes[0], id: o.ID,
-				written: o.Made.Add(-skew), committed: committed, notBefore: o.At})
+				written: o.Made.Add(-skew), committed: committed, notBefore: o.At, early: max(skew, 0)})
 			w.acted("recurrence")
 			for _, r := range w.readers {
 				if amidOperator {

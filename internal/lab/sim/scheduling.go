@@ -24,7 +24,7 @@ var scheduling = feature{
 			return w.changeSchedule(l, func(ctx context.Context, tx pgx.Tx, e *event) error {
 				return outbox.New(nil).Reschedule(ctx, tx, e.id, at)
 			},
-				func(e *event) { e.notBefore = at })
+				func(e *event) { w.schedule(e, at) })
 		}},
 	},
 	situations: []situation{{name: "scheduled", lines: "{emit} after=2s; wait {10ms|1900ms|2s}"}},

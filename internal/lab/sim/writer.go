@@ -29,7 +29,8 @@ type event struct {
 	written   time.Time
 	committed time.Time // zero until then
 	notBefore time.Time
-	void      string // why nobody may get it
+	early     time.Duration // how long before notBefore a fast database clock makes the event due
+	void      string        // why nobody may get it
 	tx        *openTx
 	lockedBy  []*openTx // the transactions that have tried to cancel the debounced event
 	cancelTx  *openTx   // the latest transaction that has cancelled the debounced event
@@ -51,10 +52,16 @@ func newPayload(mark, aggregate, script string) payload {
 
 // entered returns the earliest time at which a relay can have seen the event.
 func (e *event) entered() time.Time {
-	if e.notBefore.After(e.committed) {
-		return e.notBefore
+	if due := e.notBefore.Add(-e.early); due.After(e.committed) {
+		return due
 	}
 	return e.committed
+}
+
+// schedule gives the event a time, which the database compares with its own clock.
+func (w *world) schedule(e *event, at time.Time) {
+	e.notBefore = at
+	e.early = max(w.settings.duration("skew"), 0)
 }
 
 func (e *event) message() mesh.Event {
@@ -86,7 +93,7 @@ func (w *world) write(l line, consumer string) bool {
 		kind: "order." + cmp.Or(l.arg("type"), "created"), key: l.arg("key"), tenant: l.arg("tenant"), written: time.Now(), void: "its transaction has not committed",
 	}
 	if d := duration(l.arg("after")); d > 0 {
-		e.notBefore = time.Now().Add(d)
+		w.schedule(e, time.Now().Add(d))
 	}
 	if e.Script == "write" && w.restorable != nil { // no relay would send the child
 		e.Script = ""
