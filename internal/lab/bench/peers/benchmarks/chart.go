@@ -5,6 +5,7 @@ import (
 	"html"
 	"image/color"
 	"math"
+	"regexp"
 	"strings"
 
 	"gonum.org/v1/plot"
@@ -32,7 +33,9 @@ var curves = []curve{
 // contender returns life's name for a point.
 func (c curve) contender(setting string) string { return c.kind + "@" + setting }
 
-func spaced(setting string) string { return strings.Replace(setting, "ms", " ms", 1) }
+func spaced(setting string) string { return numberAndUnit.ReplaceAllString(setting, "$1 $2") }
+
+var numberAndUnit = regexp.MustCompile(`^(\d+)(m?s)$`)
 
 func (r *report) points(c curve) (points plotter.XYs) {
 	for _, setting := range c.settings {

@@ -55,7 +55,7 @@ func hangingScenarios() (list []scenario) {
 		{},
 		{Name: "-ordered", Title: ", `Ordered`", ordered: true},
 		{Name: "-tx", Title: ", transactional", transactional: true},
-		{Name: "-ordered-tx", Title: ", both", ordered: true, transactional: true},
+		{Name: "-ordered-tx", Title: ", `Ordered`, transactional", ordered: true, transactional: true},
 	} {
 		for _, s := range []scenario{
 			{Name: "hang", Title: "One tenant, 100 events", hanging: 1, hangingEvents: 100},
