@@ -56,7 +56,7 @@ part = -exec "'$(CURDIR)/scripts/run-tests.sh' $(1)"
 # gotest runs the part $(1) of the tests of both tiers; the target $(2) repeats a failure. The tests often wait for servers, so four of a
 # package run at once. Lint has vetted them. Their binaries have no symbols, which saves a third of the linker's time. With -o, go keeps
 # the binaries, and links one again only if its code has changed.
-gotest = $(WORKSPACE) scripts/scratch.sh bin/testreport -repeat 'make $(2)' \
+gotest = $(WORKSPACE) scripts/scratch.sh bin/testreport -repeat 'make $(2)' -times .cache/times/$@ \
 	go test -json $(call part,$(1)) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
 
 TESTED := -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}'
@@ -71,7 +71,7 @@ ifeq ($(PKG)$(RUN),)
 test: test-postgres ## run the quick tests; any other with PKG=./outbox/... RUN=Replay
 	@echo "Building and running the quick tests. A first run compiles for minutes before its first result."
 	@$(MAKE) --no-print-directory test-report
-	@packages=$$($(QUICK)) && bin/testreport go test -json -vet=off $(FLAGS) $$packages
+	@packages=$$($(QUICK)) && bin/testreport -times .cache/times/$@ go test -json -vet=off $(FLAGS) $$packages
 else
 test: test-postgres test-report
 	@echo "Building and running the chosen tests."

@@ -3,5 +3,6 @@
 //
 //	testreport -repeat 'make test' go test -json ./...
 //
-// After a failure it prints a command for each package that runs only the failed tests again.
+// After a failure it prints a command for each package that runs only the failed tests again. With -times FILE it
+// saves how long each package and each test took.
 package main

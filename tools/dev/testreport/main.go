@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 func main() {
 	repeat := flag.String("repeat", "make test", "the command that runs tests again, without its PKG and RUN")
+	times := flag.String("times", "", "a file that gets the seconds of each package and each test")
 	flag.Parse()
 	if flag.NArg() == 0 {
 		flag.Usage()
@@ -31,7 +33,20 @@ func main() {
 		os.Exit(1)
 	}
 	r.summarize(time.Since(began))
+	if *times != "" {
+		if err := save(*times, r.times()); err != nil {
+			fmt.Fprintln(os.Stderr, "The tests' times were not saved:", err)
+			os.Exit(1)
+		}
+	}
 	if err != nil {
 		os.Exit(1)
 	}
+}
+
+func save(file string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(file, data, 0o644)
 }

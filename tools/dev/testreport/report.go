@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,7 +13,10 @@ import (
 )
 
 // An event is a line of `go test -json`; see `go doc test2json`.
-type event struct{ Action, Package, Test, Output string }
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
 
 // topLevel returns the event's test without its subtests, or "" if the event is about the package.
 func (e event) topLevel() string {
@@ -32,6 +36,7 @@ type report struct {
 	packages, passed, failed int
 	skipped                  []string // each with its reason
 	repeats                  []string // a command for each failed package
+	ended                    []event  // of packages and top-level tests, for their times
 }
 
 func newReport(out io.Writer, repeat string) *report {
@@ -57,7 +62,11 @@ func (r *report) read(line []byte) {
 	if e.Package == "" || r.verbose { // the compiler's errors have no package
 		fmt.Fprint(r.out, e.Output)
 	}
-	if e.Test == "" && (e.Action == "pass" || e.Action == "fail") {
+	ends := e.Action == "pass" || e.Action == "fail"
+	if ends && e.Test == e.topLevel() {
+		r.ended = append(r.ended, e)
+	}
+	if ends && e.Test == "" {
 		r.endPackage(e.Package, e.Action == "fail")
 	} else if !strings.HasPrefix(e.Output, "=== ") {
 		r.running[e.Package] = append(r.running[e.Package], e)
@@ -132,4 +141,14 @@ func (r *report) summarize(took time.Duration) {
 		fmt.Fprintln(r.out, "To repeat:", command) // scripts/check.sh collects these lines
 	}
 	fmt.Fprintf(r.out, "Tests: %d passed, %d failed, %d skipped. Packages: %d. Time: %s.\n", r.passed, r.failed, len(r.skipped), r.packages, took.Round(time.Second))
+}
+
+// times lists the seconds of each package and each test, the slowest first.
+func (r *report) times() []byte {
+	slices.SortStableFunc(r.ended, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	var list []byte
+	for _, e := range r.ended {
+		list = fmt.Appendf(list, "%7.2f %s\n", e.Elapsed, strings.TrimSpace(e.Package+" "+e.Test))
+	}
+	return list
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,6 +46,20 @@ func TestReportShowsFailuresAndHowToRepeatThem(t *testing.T) {
 		"make test PKG=m/mixed RUN='TestBad'\n", "make test PKG=m/crash RUN='TestCrash'\n", "make test PKG=m/typo\n", "2 passed, 4 failed, 1 skipped")
 	if strings.Contains(out.String(), "chatter") || strings.Contains(out.String(), "no test files") {
 		t.Errorf("got\n%s\nwant nothing about passed tests or untested packages", &out)
+	}
+}
+
+func TestReportListsTimesWithTheSlowestFirst(t *testing.T) {
+	t.Parallel()
+	r := newReport(io.Discard, "make test")
+	fmt.Fprint(r, `{"Action":"pass","Package":"p","Test":"TestQuick","Elapsed":0.25}
+		{"Action":"fail","Package":"p","Test":"TestSlow/case","Elapsed":11}
+		{"Action":"fail","Package":"p","Test":"TestSlow","Elapsed":12}
+		{"Action":"fail","Package":"p","Elapsed":13.5}
+	`)
+	const want = "  13.50 p\n  12.00 p TestSlow\n   0.25 p TestQuick\n"
+	if got := string(r.times()); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 
