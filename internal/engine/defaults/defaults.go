@@ -30,6 +30,9 @@ type Values struct {
 	LogToSlog     bool
 }
 
+// Newest is the release whose defaults the guide recommends.
+const Newest = "0.7"
+
 var releases = map[string]Values{
 	"0.7": {
 		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys

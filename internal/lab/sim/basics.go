@@ -68,6 +68,7 @@ var basics = feature{
 	safety: func(w *world, f *facts) {
 		checkEffects(w, f)
 		checkAttempts(w, f)
+		checkRetryFor(w, f)
 		checkOrder(w, f)
 		checkPunctuality(w, f)
 		checkTransitions(w)

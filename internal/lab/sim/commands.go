@@ -29,16 +29,20 @@ var commands = feature{
 		})},
 		{"replay-command {mark}", 1, onCommand(replayCommand)},
 	},
-	workers: func(_ *world, i *instance, m *mesh.Mesh) []func(context.Context) error {
-		m.Handle(command.Bridge(command.Commands{Mesh: m}))
-		x := command.NewExecutor(m, command.ExecutorConfig{
-			Timeout: handlerTimeout, ClaimTimeout: 30 * time.Second, DrainTimeout: 10 * time.Second, Backoff: mesh.Backoff{Cap: 4 * time.Second},
-			RetryFor: 24 * time.Hour,
-		})
+	workers: func(_ *world, i *instance, m *mesh.Mesh) (workers []func(context.Context) error) {
+		cfg := command.ExecutorConfig{DrainTimeout: 10 * time.Second, Backoff: mesh.Backoff{Cap: maxBackoff}}
+		if !i.settings.hasDefaults() {
+			cfg.Timeout = handlerTimeout
+			cfg.ClaimTimeout = 30 * time.Second
+			cfg.RetryFor = 24 * time.Hour
+			m.Handle(command.Bridge(command.Commands{Mesh: m}))
+			workers = append(workers, command.Sweeper{Mesh: m, Logger: i.log}.Run)
+		}
+		x := command.NewExecutor(m, cfg)
 		x.Handle(command.On("refunds", "refund", func(ctx context.Context, d command.Delivery[payload]) error {
 			return i.perform(ctx, "executor", mesh.Delivery[payload]{Event: mesh.Event{ID: d.ID}, Data: d.Data}, nil)
 		}))
-		return []func(context.Context) error{x.Run, command.Sweeper{Mesh: m, Logger: i.log}.Run}
+		return append(workers, x.Run)
 	},
 	repair: func(w *world) {
 		for _, c := range *stateOf[commandRecords](w) {
@@ -138,7 +142,8 @@ func checkCommandAttempts(w *world, f *facts, c *commandRecord, shown client.Com
 	if c.limited && !exhausted && shown.RetryCount >= maxAttempts {
 		w.fail("attempts", "executor", "the command %s is retried after %d failures, against its limit", c.mark, shown.RetryCount)
 	}
-	retriable := slices.ContainsFunc(f.runsOf("executor", c.mark), func(r run) bool { return r.Script != "poison" })
+	runs := f.runsOf("executor", c.mark)
+	retriable := len(runs) > 0 && runs[0].Script != "poison" && runs[len(runs)-1].began.Sub(runs[0].began) < defaultRetryFor
 	if !c.limited && exhausted && retriable && shown.ErrorCode != mesh.CodeCrashLoop {
 		w.fail("attempts", "executor", "the command %s is exhausted within RetryFor: %s", c.mark, shown.ErrorMessage)
 	}

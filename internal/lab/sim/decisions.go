@@ -277,7 +277,7 @@ func checkResets(w *world, f *facts) {
 		next := runs[0]
 		spentUnseen := next.settings["batch"] != "0" || w.timesMarked(e.Mark) > 0 || w.mayHaveAwaitedNote(f, e, next)
 		excused := spentUnseen || w.shaken(reset.since, next.began, "admin", "relay", "handler")
-		if w.checks("attempts", excused, reset) && next.last-next.attempt+1 < maxAttempts {
+		if w.checks("attempts", excused, reset) && next.last-next.attempt+1 < next.settings.attempts(next.reader) {
 			w.fail("attempts", reset.consumer, "after a reset or a cancelled run, attempt %d of %s is told that %d is the last", next.attempt, e.Mark, next.last)
 		}
 	}

@@ -69,7 +69,7 @@ func (w *world) deploy(setting, value string) bool {
 		return false
 	}
 	w.settings[setting] = value
-	if p := w.process(canaryName); p != nil {
+	for _, p := range w.processes {
 		delete(p.changes, setting)
 	}
 	for _, i := range w.instances("handler") {

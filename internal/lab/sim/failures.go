@@ -41,7 +41,7 @@ const postponement = 10 * time.Second
 var errScript = errors.New("the script says so")
 
 // follow plays an event's script. earlier counts the reader's earlier runs of the event.
-func (w *world) follow(ctx context.Context, p payload, earlier int) error {
+func (w *world) follow(ctx context.Context, p payload, earlier int, timeout time.Duration) error {
 	time.Sleep(20 * time.Millisecond)
 	if p.Script == "" || p.Edited {
 		return ctx.Err()
@@ -60,7 +60,7 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 	case p.Script == "panic" && earlier == 0:
 		panic(err)
 	case p.Script == "hang" && earlier == 0:
-		time.Sleep(2 * handlerTimeout)
+		time.Sleep(2 * timeout)
 	case p.Script == "hang-on" && earlier == 0: // until it is mended
 		for !w.mended.Load() {
 			time.Sleep(time.Second)

@@ -45,8 +45,13 @@ type fairState struct {
 	down     atomic.Bool // the calls of downScript hang
 }
 
-// fairBy returns the FairBy of an owner's code.
-func (s settings) fairBy() string { return strings.TrimPrefix(s["fair"], "no") }
+// fairBy returns the FairBy that applies to an owner.
+func (s settings) fairBy() string {
+	return cmp.Or(s.defaults().Tenant, strings.TrimPrefix(s["fair"], "no"))
+}
+
+// mayBeFair reports whether the owners have a FairBy at any time.
+func (w *world) mayBeFair() bool { return w.history.has("fair") || w.mayHaveDefaults() }
 
 func (e *event) headers() map[string]string {
 	if e.tenant == "" {
@@ -124,7 +129,7 @@ func hangTenants(w *world, l line) bool {
 		write(fmt.Sprint("f", n), fmt.Sprint("agg=down/", l.target(), "-", n), fmt.Sprint("tenant=down", n%tenants), "script="+downScript, "in="+db.name, "tx=flood")
 	}
 	w.endTx(db.name+" flood", true)
-	time.Sleep(time.Duration(2*tenants)*handlerTimeout + time.Second)
+	time.Sleep(time.Duration(2*tenants)*w.settings.timeout() + time.Second)
 	write("", "agg=quiet/"+l.target(), "tenant=quiet", "in="+l.arg("quiet-in"))
 	time.Sleep(promptly)
 	if w.promisesTurns(began) && w.settings["handlers"] == "1" {
@@ -161,13 +166,11 @@ func recipientOfFlood(l line) string { return strings.TrimPrefix(cmp.Or(l.arg("t
 func (w *world) promisesTurns(since time.Time) bool {
 	withinBounds := number(w.settings["fair-bound"]) > maxFloods*floodSize && w.settings["lag"] == "100000"
 	return w.settings.fairBy() == "tenant" && withinBounds && !w.delayed(since, time.Now(), "handler", "relay-alpha", "relay-"+w.databases[len(w.databases)-1].name) &&
-		!w.shaken(since, time.Now(), "stream") && w.process(canaryName) == nil
+		!w.shaken(since, time.Now(), "stream") && w.runsOneVersion()
 }
 
 // checkTurn: a quiet tenant's event waits only for the events that were on their way, and not for the rest of a flood.
 func checkTurn(w *world, f *facts, quiet *event) {
-	// Each process holds the batches that run, and one more for each event type.
-	allowed := 12 + number(w.settings["handlers"])*(4+4*number(w.settings["batch"]))
 	for _, r := range w.readers {
 		hooked := w.reader("hook") != nil && w.settings["hooked"] == r.name // an owner must not set the pace of an endpoint
 		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked || w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
@@ -182,6 +185,8 @@ func checkTurn(w *world, f *facts, quiet *event) {
 				ahead[run.Mark] = true
 			}
 		}
+		// Each process holds the batches that run, and one more for each event type.
+		allowed := 12 + number(w.settings["handlers"])*2*w.settings.concurrency(r)*(1+number(w.settings["batch"]))
 		if len(ahead) > allowed {
 			w.fail("unfair", r.name, "%s of a quiet tenant has waited for %d events of a flood", quiet.Mark, len(ahead))
 		}
@@ -190,7 +195,7 @@ func checkTurn(w *world, f *facts, quiet *event) {
 
 // tookTurnsBefore reports whether two tenants' events may have been sent in turn before a tap asked for their order.
 func (w *world) tookTurnsBefore(f *facts, r *reader, a, b *event) bool {
-	if r.name != "audit" || a.tenant == b.tenant || !w.history.has("fair") {
+	if r.name != "audit" || a.tenant == b.tenant || !w.mayBeFair() {
 		return false
 	}
 	start, _ := f.firstStart(func(s settings) bool { return s["tap"] == "yes" })

@@ -32,7 +32,7 @@ func killRunning(w *world, l line) (killed bool) {
 		var name string
 		runs := hasRun(func(r run) bool {
 			name = r.process
-			return r.ended.IsZero() && r.began.After(since) && time.Since(r.began) < handlerTimeout
+			return r.ended.IsZero() && r.began.After(since) && time.Since(r.began) < r.settings.timeout()
 		})
 		if !w.await(runs, l.target(), limit) || w.process(name) == nil {
 			break

@@ -17,6 +17,8 @@ type feature struct {
 	needs []string // features that are drawn with it
 	// often lets a quarter of the histories draw it first. Chance alone would draw it too rarely.
 	often bool
+	// usual lets five of six histories have it, on top of their other features.
+	usual bool
 	// excludes lists the features that no history has together with it, because the rules would not be exact.
 	excludes []string
 
@@ -74,9 +76,9 @@ var features []*feature
 
 func init() {
 	features = []*feature{
-		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
+		&basics, &newestDefaults, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
-		&fairness, &outages, &headers, &laggards, &versions, &restores,
+		&fairness, &outages, &headers, &laggards, &versions, &restores, &adoption, &nights,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &fullStreams, &postgresRestarts, &refusals, &clocks, &lasting, &consumerLimits,
 	}
 }

@@ -140,9 +140,9 @@ var (
 )
 
 // shipping returns the runner of the flow, whose ends leave effects.
-func shipping[S flowData](pool *pgxpool.Pool, settings map[string]string) flow.Runner[S, pgx.Tx] {
+func shipping[S flowData](pool *pgxpool.Pool, settings settings) flow.Runner[S, pgx.Tx] {
 	request := inCents[S]
-	r := flow.New(outbox.New(pool), flow.Definition[S]{Name: "ship", AggregateType: "order", MaxAttempts: maxAttempts, Retention: time.Minute, Steps: []flow.Step[S]{
+	r := flow.New(outbox.New(pool), flow.Definition[S]{Name: "ship", AggregateType: "order", MaxAttempts: unlessDefaults(settings, maxAttempts), Retention: time.Minute, Steps: []flow.Step[S]{
 		flow.Ask(reserve, request).Within(stepWithin).Undo(release).UndoWithin(stepWithin),
 		flow.Ask(collect, request).Within(stepWithin).Undo(refund).UndoWithin(stepWithin),
 		flow.Await[S](shipped).Within(stepWithin),
@@ -252,9 +252,9 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 		subs = append(subs, cardSubscriptions(w, box)...)
 	}
 	for n := range subs[1:] {
-		subs[n+1].MaxAttempts = maxAttempts
+		subs[n+1].MaxAttempts = unlessDefaults(i.settings, maxAttempts)
 		subs[n+1].Backoff = mesh.Backoff{Cap: 4 * time.Second}
-		subs[n+1].Concurrency = 2
+		subs[n+1].Concurrency = unlessDefaults(i.settings, ownConcurrency)
 	}
 	return subs
 }

@@ -47,7 +47,7 @@ func handleFollowUps(w *world, i *instance) []mesh.Subscription {
 		_, err := tx.Exec(ctx, `insert into ledger values ($1)`, d.Data)
 		return err
 	})
-	sub.Concurrency = 1
+	sub.Concurrency = unlessDefaults(i.settings, 1)
 	return []mesh.Subscription{sub}
 }
 

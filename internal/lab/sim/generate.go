@@ -63,13 +63,18 @@ func (g *generator) drawFeatures(with []string) []string {
 	for _, f := range withNeeds(with) {
 		left[f.fault]--
 	}
+	for _, f := range features {
+		if f.usual && g.IntN(6) > 0 {
+			names = append(names, f.name)
+		}
+	}
 	calm := g.IntN(15) == 0 // so that some histories have a twin
 	candidates := filter(features, func(f *feature) bool { return f.often && g.IntN(4) == 0 })
 	for _, i := range g.Perm(len(features)) {
 		candidates = append(candidates, features[i])
 	}
 	for _, f := range candidates {
-		if !slices.Contains(names, f.name) && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) && fits(f.name) {
+		if !slices.Contains(names, f.name) && !f.usual && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) && fits(f.name) {
 			left[f.fault]--
 			names = append(names, f.name)
 		}
@@ -125,7 +130,7 @@ func (g *generator) episode() {
 		emit = "publish {new}"
 		consumer = "report"
 	}
-	g.focus["emit"] = emit + " type={|||renamed} agg=" + g.focus["agg"] + " in=" + g.focus["outbox"]
+	g.focus["emit"] = emit + " type={|||renamed} tenant={tenant} agg=" + g.focus["agg"] + " in=" + g.focus["outbox"]
 	g.focus["consumer"] = consumer
 	g.focus["subscription"] = consumer
 	g.focus["process"] = g.pick([]string{"handler1", "handler1", g.processOf("relay")})

@@ -16,11 +16,14 @@ import (
 	"jetmesh/outbox"
 )
 
+// The settings of a service without Defaults. Taps and webhooks always have these attempts.
 const (
 	maxAttempts    = 3
+	ownConcurrency = 2
 	handlerTimeout = 8 * time.Second
-	maxBackoff     = 4 * time.Second
 )
+
+const maxBackoff = 4 * time.Second
 
 var eventTypes = []string{"order.created", "order.renamed"}
 
@@ -28,15 +31,17 @@ var eventTypes = []string{"order.created", "order.renamed"}
 func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Subscription) {
 	for _, kind := range eventTypes {
 		s := i.handler(reader, i.route(reader, consumer, kind), once)
-		s.MaxAttempts = maxAttempts
-		s.RetryFor = i.settings.retryFor(reader)
-		s.Timeout = handlerTimeout
+		if !i.settings.hasDefaults() {
+			s.MaxAttempts = maxAttempts
+			s.RetryFor = i.settings.retryFor(reader)
+			s.Timeout = handlerTimeout
+			s.Concurrency = ownConcurrency
+			s.FairBy = i.settings.fairBy()
+		}
 		s.AckWait = i.settings.duration("ack-wait")
-		s.Concurrency = 2
 		s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
 		s.Ordered = i.settings["ordered"] != "no"
 		s.HoldOnFailure = i.settings["ordered"] == "hold"
-		s.FairBy = i.settings.fairBy()
 		s.BatchSize = number(i.settings["batch"])
 		s.Limit = limitOf(i.settings)
 		subs = append(subs, s)
@@ -195,7 +200,7 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 		}
 	}()
 	i.world.lagBehind(reader, inBatch)
-	if err = i.world.follow(ctx, d.Data, earlier); err == nil && effect != nil {
+	if err = i.world.follow(ctx, d.Data, earlier, i.settings.timeout()); err == nil && effect != nil {
 		err = effect()
 	}
 	return err
@@ -204,7 +209,7 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 func (r *run) end(ctx context.Context, script string, err error) {
 	r.ended = time.Now()
 	r.succeeded = err == nil
-	if err == errPanic || ctx.Err() != nil || r.ended.Sub(r.began) >= handlerTimeout {
+	if err == errPanic || ctx.Err() != nil || r.ended.Sub(r.began) >= r.settings.timeout() {
 		r.spoiled = r.ended
 	}
 	switch {

@@ -152,7 +152,7 @@ func visitSubscriptions(w *world, i *instance) []mesh.Subscription {
 		runner.Subscription(),
 	}
 	for n := range subs {
-		subs[n].Concurrency = 1
+		subs[n].Concurrency = unlessDefaults(i.settings, 1)
 		subs[n].Backoff = mesh.Backoff{Cap: 4 * time.Second}
 	}
 	return subs

@@ -23,15 +23,17 @@ var outages = feature{
 	},
 	situations: []situation{{name: "overtime", lines: "{emit} script=fail; {emit}; until {mark} failed; wait 10s"}},
 	next:       map[string]string{"handled": "refuse-logins", "retrying": "refuse-logins", "refuse-logins": "burst"},
-	safety:     checkRetryFor,
 }
 
 const heavyFailureScript = "heavy-fail"
 
-// retryFor returns the RetryFor of a reader's code. A tap's retries would outlast the stream's retention.
+// retryFor returns the RetryFor that applies to a reader. A tap's retries would outlast the stream's retention.
 func (s settings) retryFor(reader string) time.Duration {
-	if reader == "audit" {
+	switch {
+	case reader == "audit" || reader == "hook":
 		return 0
+	case s.hasDefaults():
+		return defaultRetryFor
 	}
 	return s.duration("retry-for")
 }
@@ -92,19 +94,28 @@ func breakTenant(w *world, l line) bool {
 }
 
 // checkRetryFor: a failure exhausts no event within RetryFor, and the first one afterwards does, unless something
-// has repeated the event.
+// has repeated the event. While versions differ, the shorter RetryFor may apply.
 func checkRetryFor(w *world, f *facts) {
-	limit, skew := w.settings.duration("retry-for"), w.settings.duration("skew").Abs()
-	repeated := w.phase != healed || slices.ContainsFunc(w.history.used(), func(f *feature) bool {
-		return f.fault || slices.Contains([]string{"decisions", "refills", "rebuilds", "resets", "moves", "batches", "restores"}, f.name)
+	skew := w.settings.duration("skew").Abs()
+	repeated := w.phase != healed || slices.ContainsFunc(w.features, func(f *feature) bool {
+		return f.fault || slices.Contains([]string{"decisions", "refills", "rebuilds", "resets", "moves", "batches", "restores", "adoption"}, f.name)
 	})
-	for _, r := range filter(w.readers, func(r *reader) bool { return r.name != "hook" && w.settings.retryFor(r.name) > 0 }) {
+	for _, r := range w.readers {
+		limit := w.settings.retryFor(r.name)
+		for _, s := range f.launches {
+			limit = min(limit, s.settings.retryFor(r.name))
+		}
+		if limit == 0 {
+			continue
+		}
 		for _, e := range filter(w.events, func(e *event) bool { return e.Script == "fail" && w.timesMarked(e.Mark) == 0 }) {
 			runs := f.runsOf(r.name, e.Mark)
 			if len(runs) == 0 {
 				continue
 			}
-			w.acted("outages")
+			if limit < defaultRetryFor {
+				w.acted("outages")
+			}
 			first, latest := runs[0], runs[len(runs)-1]
 			lasted := latest.began.Sub(first.began)
 			for _, letter := range f.letters {
@@ -114,7 +125,7 @@ func checkRetryFor(w *world, f *facts) {
 				}
 			}
 			overdue := filter(runs, func(run run) bool { return !run.succeeded && run.began.Sub(first.ended) > limit+time.Second })
-			if w.checks("retry-for", repeated, "end", r.name, e.Mark) && len(overdue) > 1 && len(runs) > maxAttempts {
+			if w.checks("retry-for", repeated, "end", r.name, e.Mark) && len(overdue) > 1 && len(runs) > latest.settings.attempts(r.name) {
 				w.fail("retry-for", r.name, "%s has failed %d times after its RetryFor of %s", e.Mark, len(overdue), limit)
 			}
 		}

@@ -45,7 +45,7 @@ type instance struct {
 }
 
 func (w *world) addProcess(name string, run func(context.Context, *instance) error) {
-	w.processes = append(w.processes, &process{name: name, run: run})
+	w.processes = append(w.processes, &process{name: name, run: run, changes: settings{}})
 }
 
 // process returns nil if the world has no such process.
@@ -71,6 +71,9 @@ func (w *world) newInstance(name string) *instance {
 		world: w, name: name, born: time.Now(), settings: w.settingsOf(w.process(name)), wire: &wire{links: map[*link]bool{}},
 		done: make(chan struct{}), pools: map[*database]*pgxpool.Pool{},
 	}
+	if !strings.HasPrefix(name, "handler") {
+		i.settings["defaults"] = "no"
+	}
 	i.log = w.log.With().Str("process", name).Logger().Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
 		if i.wire.isDead() {
 			e.Discard()
@@ -79,7 +82,7 @@ func (w *world) newInstance(name string) *instance {
 	for _, db := range w.allDatabases() {
 		cfg := db.pool.Config()
 		dial := cfg.ConnConfig.DialFunc
-		cfg.MaxConns = int32(number(w.settings["pool"]))
+		cfg.MaxConns = int32(i.settings.poolSize())
 		cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 			if w.postgresDown.Load() {
 				return nil, errUnreachable
@@ -188,7 +191,7 @@ func (i *instance) connect() (*nats.Conn, error) {
 
 func (i *instance) meshConfig(role mesh.Role) mesh.Config {
 	return mesh.Config{
-		Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second, Middleware: i.middleware(),
+		Defaults: i.settings.defaults(), Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second, Middleware: i.middleware(),
 		Topology: mesh.Topology{MaxBytes: cmp.Or(i.world.streamLimit.Load(), streamBytes), MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
 	}
 }

@@ -37,11 +37,12 @@ func (w *world) waits(f *facts, r *reader, e *event) string {
 		if other == e || why == "" {
 			continue
 		}
-		if why == "is postponed" && w.settings["lag"] != "100000" && w.history.has("ordered") { // its followers count as lag
-			return "is postponed"
+		runsAgain := why == "is postponed" || why == "is retried"
+		if runsAgain && w.settings["lag"] != "100000" && w.history.has("ordered") { // its followers count as lag
+			return why
 		}
 		ordered := w.history.has("ordered") || w.history.has("tap-ordered") && r.name == "audit"
-		if other.Aggregate == e.Aggregate && ordered && (why == "is postponed" || r.holds) {
+		if other.Aggregate == e.Aggregate && ordered && (runsAgain || r.holds) {
 			return "waits behind " + other.Mark + ", which " + why
 		}
 	}
@@ -59,6 +60,8 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 		return "is exhausted"
 	case (e.Script == "postpone" && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
 		return "is postponed"
+	case e.Script == "fail" && !w.mended.Load() && r.owner == nil && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(r run) bool { return r.settings.hasDefaults() }):
+		return "is retried"
 	}
 	return ""
 }

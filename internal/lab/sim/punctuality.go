@@ -66,6 +66,9 @@ func (w *world) readyAt(f *facts, r *reader, e *event, until time.Time) time.Tim
 // holdups lists the spans in which an event has a reason to wait for a reader.
 func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 	list := slices.Concat(w.troublesOnTheWay(r, e, ready), w.waitsForRuns(f, r, e), w.waitsForWriters(e), w.waitsForRepairs(r, e))
+	if r.once {
+		list = append(list, w.poolHoldups(f)...)
+	}
 	for _, s := range r.heldUp {
 		list = append(list, s.longer(patience))
 	}
@@ -108,13 +111,10 @@ func (w *world) troublesOnTheWay(r *reader, e *event, ready time.Time) []span {
 func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 	runs := filter(f.runs, func(run run) bool { return run.reader == r.name })
 	for i, run := range runs {
-		ended := cmp.Or(run.ended, run.began.Add(2*handlerTimeout))
-		if run.Script == "hang-on" {
-			ended = cmp.Or(run.ended, time.Now())
-		}
+		ended := run.latestEnd()
 		list = append(list, span{from: run.began, to: ended})
 		slotCounts := run.settings["limit"] == "one" || run.settings["limit"] == "rate" && w.history.has("relimit")
-		stoppedWhileHung := ended.Sub(run.began) > handlerTimeout && w.history.has("reorder")
+		stoppedWhileHung := ended.Sub(run.began) > run.settings.timeout() && w.history.has("reorder")
 		if slotCounts && (run.ended.IsZero() || stoppedWhileHung) { // its subscription may have stopped with the slot
 			list = append(list, span{from: ended, to: ended.Add(run.settings.duration("ack-wait"))})
 		}
@@ -165,6 +165,14 @@ func (w *world) relayBackAt(outbox *database, at time.Time) time.Time {
 	return at
 }
 
+// latestEnd also bounds a run that goes on, or whose process has died.
+func (r run) latestEnd() time.Time {
+	if r.Script == "hang-on" {
+		return cmp.Or(r.ended, time.Now())
+	}
+	return cmp.Or(r.ended, r.began.Add(2*r.settings.timeout()))
+}
+
 func (r run) isOfSameEvent(other run) bool { return other.Mark == r.Mark }
 
 // waitsForWriters lists the open transactions that may have locked a scheduled event, or taken its key.
@@ -204,5 +212,5 @@ func (w *world) hasLease(r *reader) bool {
 
 // isBounded reports whether a few unfinished events of a consumer may keep an event from being sent.
 func (w *world) isBounded(e *event) bool {
-	return e.tenant != "" || w.history.has("fair") || w.settings["lag"] == "2" || e.consumer == "" && w.settings["copies"] == "2"
+	return e.tenant != "" || w.mayBeFair() || w.settings["lag"] == "2" || e.consumer == "" && w.settings["copies"] == "2"
 }

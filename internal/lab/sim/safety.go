@@ -74,7 +74,7 @@ func (w *world) mayRepeat(f *facts, r *reader, e *event, success time.Time) bool
 			ready = run.began // with skewed clocks, readyAt is only an upper bound
 		}
 		if run.ended.Equal(success) && run.settings["batch"] != "0" {
-			reported = reported.Add(handlerTimeout) // its batch goes on
+			reported = reported.Add(run.settings.timeout()) // its batch goes on
 		}
 	}
 	unsettledAtWipe := slices.ContainsFunc(*stateOf[wipes](w), func(at time.Time) bool {
@@ -93,7 +93,7 @@ func checkAttempts(w *world, f *facts) {
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
 		spent := max(earlier, r.offers) + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
 		awaited := w.mayHaveAwaitedNote(f, e, r)
-		if r.last < r.attempt || r.last < r.attempt+maxAttempts-spent-1 && !awaited {
+		if r.last < r.attempt || r.last < r.attempt+r.settings.attempts(r.reader)-spent-1 && !awaited {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
 		}
 		if w.checks("attempts", awaited, i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {
@@ -110,7 +110,7 @@ func checkAttempts(w *world, f *facts) {
 			w.fail("crash", r.name, "%s is a crash loop after %d runs, and %d kills", e.Mark, len(runs), w.kills.Load())
 		}
 		failed := filter(runs, func(run run) bool {
-			return !run.succeeded || !run.spoiled.IsZero() || w.hit(run.began, run.ended.Add(handlerTimeout), run.process)
+			return !run.succeeded || !run.spoiled.IsZero() || w.hit(run.began, run.ended.Add(run.settings.timeout()), run.process)
 		})
 		if w.checks("attempts", r.once && e.Script == "hang-on", r.name, e.Mark) && len(failed)+w.timesMarked(e.Mark) < maxAttempts {
 			w.fail("attempts", r.name, "%s is exhausted after %d of %d failures: %s: %.200s", e.Mark, len(failed), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
@@ -124,12 +124,16 @@ func (w *world) mayHaveAwaitedNote(f *facts, e *event, r run) bool {
 	if reader := w.reader(r.reader); reader == nil || !reader.once {
 		return false
 	}
+	timeout := r.settings.timeout()
+	for _, s := range f.launches { // any of them may have had that attempt
+		timeout = min(timeout, s.settings.timeout())
+	}
 	hung := slices.ContainsFunc(f.runs, func(other run) bool {
 		inBatch := other.settings["batch"] != "0" || r.settings["batch"] != "0"
 		lasted := cmp.Or(other.ended, time.Now())
-		return other.reader == r.reader && (other.Mark == r.Mark || inBatch) && other.began.Before(r.began) && lasted.After(e.entered()) && lasted.Sub(other.began) > handlerTimeout
+		return other.reader == r.reader && (other.Mark == r.Mark || inBatch) && other.began.Before(r.began) && lasted.After(e.entered()) && lasted.Sub(other.began) > timeout
 	})
 	return hung || slices.ContainsFunc(w.troublesOf("handler"), func(s span) bool {
-		return s.accident && s.overlaps(e.entered(), r.began) && s.to.Sub(s.from) > handlerTimeout
+		return s.accident && s.overlaps(e.entered(), r.began) && s.to.Sub(s.from) > timeout
 	})
 }

@@ -32,6 +32,11 @@ func TestHistoriesCoverTheRiskiestFeatures(t *testing.T) {
 		has   func(History) bool
 		least int
 	}{
+		{"the defaults", func(h History) bool { return h.has("set+defaults=yes") }, 1400},
+		{"no defaults", func(h History) bool { return !h.has("defaults=yes") }, 250},
+		{"both at once", func(h History) bool {
+			return h.has("adopt+handler1+defaults=yes") && h.has("adopt+handler2+defaults=no")
+		}, 200},
 		{"kills", uses(&kills), 300},
 		{"the gateway", func(h History) bool { return h.has("gateway=yes") && h.has("flow") }, 300},
 		{"restores and retention", uses(&restores, &retention), 5},

@@ -40,7 +40,7 @@ func Shrink(h History, v Violation, runs int, fails func(History) bool) History 
 			try(without(func(i int, _ line) bool { return end-size <= i && i < end }))
 		}
 	}
-	for _, name := range []string{"by", "agg", "type", "tx", "key", "after", "in", "at", "pick", "script"} {
+	for _, name := range []string{"by", "tenant", "agg", "type", "tx", "key", "after", "in", "at", "pick", "script"} {
 		plain := slices.Clone(h)
 		for i, l := range plain {
 			if l.verb() != "set" {

@@ -39,6 +39,7 @@ var taps = feature{
 	subscriptions: func(_ *world, i *instance) (subs []mesh.Subscription) {
 		if i.settings["tap"] == "yes" {
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
+				s.MaxAttempts = maxAttempts
 				s.HoldOnFailure = false
 				s.FairBy = ""
 				s.Ordered = s.Ordered || i.settings["tap-ordered"] == "yes"

@@ -64,6 +64,11 @@ func (w *world) settingsOf(p *process) settings {
 	return s
 }
 
+// runsOneVersion reports whether all processes have the same settings.
+func (w *world) runsOneVersion() bool {
+	return !slices.ContainsFunc(w.processes, func(p *process) bool { return !maps.Equal(w.settingsOf(p), w.settings) })
+}
+
 // hasRunOtherThan reports whether a version of the service with another value of a setting has been launched.
 func (f *facts) hasRunOtherThan(name, value string) bool {
 	return slices.ContainsFunc(f.launches, func(s serviceStart) bool { return s.settings[name] != value })

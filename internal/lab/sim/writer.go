@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -84,7 +85,7 @@ func (w *world) event(mark string) *event {
 }
 
 // eventArguments are those of every line that writes an event.
-const eventArguments = "type={type} agg={agg} in={outbox} script={script} key={key} after={delay} tx={tx} by={||sql}"
+const eventArguments = "type={type} agg={agg} in={outbox} tenant={tenant} script={script} key={key} after={delay} tx={tx} by={||sql}"
 
 // write writes an event, or publishes it if the consumer is empty.
 func (w *world) write(l line, consumer string) bool {
@@ -156,6 +157,10 @@ func (e *event) writeBySQL(ctx context.Context, tx pgx.Tx) (existed bool, err er
 	if m.Consumer != "" && m.NotBefore.IsZero() {
 		function = `mesh.write($6, `
 		args = slices.Delete(args, 5, 6)
+	}
+	if m.Headers != nil {
+		args = append(args, m.Headers)
+		named += fmt.Sprint(", headers => $", len(args))
 	}
 	err = tx.QueryRow(ctx, `select r->>'id', (r->>'existed')::bool from `+function+`$1, 'order', $2, $3::text, idempotency_key => $4, trace_id => $5`+named+`) r`, args...).Scan(&e.id, &existed)
 	return existed, err
