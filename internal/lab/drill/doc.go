@@ -13,6 +13,10 @@
 // consumer's events fail until a bulk job replays them, and each admin server runs such jobs throughout. Subscriptions
 // are paused now and then.
 //
+// Two of the three handler processes, and the reference application's handlers, have the newest mesh.Defaults with a
+// Tenant, and a pool of four connections. The third has neither, as during a deploy. All shorten their backoff and their
+// waits after a crash, so that work ends within the drill.
+//
 // Both databases also publish events of two types. Subscribers with ordered transactional handlers join at seeded times, and in
 // the middle of failovers and wipes. Each writes its effects to a ledger. See subscribers.go and ledger.go.
 // In two of the three handler processes, the transactional handlers and these subscribers take batches.

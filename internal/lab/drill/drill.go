@@ -28,12 +28,15 @@ type Config struct {
 	Cluster  int           // NATS servers, 1 or 3; default 1
 	Kinds    []Kind        // kinds of faults to inject; default all
 	Ignore   []string      // rules of the oracle whose findings do not count; default none
-	Rate     float64       // events a second, all writers together; default 80
+	Rate     float64       // events a second, all writers together; default [DefaultRate]
 	Stalls   bool          // cause stalls at the end, which doctor must name; takes over a minute
 	Keep     bool          // keep the drill's folder even if there are no findings
 	Verbose  bool          // print each fault as it begins
 	Progress io.Writer     // receives progress lines; default io.Discard
 }
+
+// DefaultRate is the load that two cores hold, also with three NATS servers. Twice as much builds a backlog there.
+const DefaultRate = 40
 
 const (
 	claimTimeout        = 30 * time.Second // the relays' setting; short, so that lost events are redelivered during the drill
@@ -100,7 +103,7 @@ type injectedFault struct {
 // Run runs one drill. An error means that the drill could not run. Findings are in the report.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.Duration = cmp.Or(cfg.Duration, 2*time.Minute)
-	cfg.Rate = cmp.Or(cfg.Rate, 80)
+	cfg.Rate = cmp.Or(cfg.Rate, DefaultRate)
 	cfg.Cluster = cmp.Or(cfg.Cluster, 1)
 	if cfg.Cluster != 1 && cfg.Cluster != natscluster.Size {
 		return Report{}, fmt.Errorf("drill: the number of NATS servers must be 1 or %d, not %d", natscluster.Size, cfg.Cluster)

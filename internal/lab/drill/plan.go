@@ -107,6 +107,9 @@ var (
 	platforms = []string{"platform-1", "platform-2"}
 )
 
+// handlerWithoutDefaults runs beside the other handlers, as the older program does during a deploy.
+const handlerWithoutDefaults = "handler-3"
+
 // databaseOf names the database of a process.
 func databaseOf(process string) string {
 	switch {

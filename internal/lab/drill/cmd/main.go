@@ -22,7 +22,7 @@ func main() {
 	var cfg drill.Config
 	flag.DurationVar(&cfg.Duration, "duration", 20*time.Minute, "how long faults are injected; settling takes extra time")
 	flag.Uint64Var(&cfg.Seed, "seed", 1, "random seed of the fault plan")
-	flag.Float64Var(&cfg.Rate, "rate", 80, "events a second")
+	flag.Float64Var(&cfg.Rate, "rate", drill.DefaultRate, "events a second")
 	flag.BoolVar(&cfg.Keep, "keep", false, "keep logs, journals and databases also when everything is clean")
 	flag.BoolVar(&cfg.Stalls, "stalls", true, "cause stalls at the end, which doctor must name")
 	flag.BoolVar(&cfg.Verbose, "v", false, "say each fault as it begins")

@@ -99,7 +99,7 @@ func (h *handler) flowSubscriptions(second *pgxpool.Pool) []mesh.Subscription {
 		_, err := second.Exec(ctx, workload.Pay, d.AggregateType, d.AggregateID, d.TraceID, d.Headers, d.Data)
 		return err
 	}
-	subs := withShortWaits(
+	return h.withShortWaits(
 		flowsOf(h.pool).Subscription(),
 		flowsOf(second).Subscription(),
 		flow.Handle(outbox.New(h.pool), reserve, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[flowData]) (int, error) {
@@ -122,10 +122,6 @@ func (h *handler) flowSubscriptions(second *pgxpool.Pool) []mesh.Subscription {
 			return err
 		}),
 	)
-	for i := range subs[2:] {
-		subs[2+i].MaxRetries = 100 // a participant must outlast each fault of Postgres, or its undo would wait for a replay
-	}
-	return subs
 }
 
 // takePart makes a step's effect, and then has its trouble.

@@ -19,6 +19,7 @@ import (
 
 type handler struct {
 	name        string
+	setup       setup
 	ownerFile   string
 	subscribers string // the folder in which the drill names the subscribers that have joined
 	pool        *pgxpool.Pool
@@ -55,13 +56,13 @@ func (h *handler) run(ctx context.Context) error {
 }
 
 func (h *handler) newMesh(nc *nats.Conn) (*mesh.Mesh, error) {
-	return mesh.New(nc, mesh.Config{Instance: h.name, DrainTimeout: 10 * time.Second, Logger: h.log})
+	return mesh.New(nc, mesh.Config{Defaults: h.setup.defaults, Instance: h.name, DrainTimeout: 10 * time.Second, Logger: h.log})
 }
 
 func (h *handler) subscriptions() []mesh.Subscription {
 	limited := mesh.Handle(mesh.RawRoute(workload.Limited, workload.EventType), h.handle)
 	limited.Limit = mesh.Limit{Concurrency: workload.MaxRunning, Rate: 50}
-	return withShortWaits(
+	return h.withShortWaits(
 		fairIfDrawn(workload.Plain, mesh.Handle(mesh.RawRoute(workload.Plain, workload.EventType), h.handle)),
 		fairIfDrawn(workload.Once, h.once()),
 		fairIfDrawn(workload.Ordered, h.ordered(workload.Ordered)),
@@ -72,12 +73,14 @@ func (h *handler) subscriptions() []mesh.Subscription {
 }
 
 // withShortWaits lets retries and redeliveries happen within the drill.
-func withShortWaits(subs ...mesh.Subscription) []mesh.Subscription {
+func (h *handler) withShortWaits(subs ...mesh.Subscription) []mesh.Subscription {
 	for i := range subs {
 		subs[i].AckWait = 5 * time.Second
-		subs[i].Timeout = 2 * time.Minute // longer than any pause of a process
-		subs[i].MaxRetries = workload.MaxRetries
 		subs[i].Backoff = mesh.Backoff{Base: 200 * time.Millisecond, Cap: 2 * time.Second}
+		if h.setup == explicit {
+			subs[i].Timeout = 2 * time.Minute      // longer than any pause of a process
+			subs[i].MaxAttempts = h.setup.attempts // outlasts each fault of Postgres
+		}
 	}
 	return subs
 }
@@ -99,16 +102,16 @@ func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) e
 
 // handleOnce handles an event by inserting a row in tx. A failed attempt must leave no row.
 func (h *handler) handleOnce(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
-	return h.runWithJournal(ctx, d, insertEffect(ctx, tx, h.name, d))
+	return h.runWithJournal(ctx, d, insertEffect(ctx, tx, h, d))
 }
 
-func insertEffect[T any](ctx context.Context, tx *sql.Tx, process string, d mesh.Delivery[T]) func(workload.Fate) error {
+func insertEffect[T any](ctx context.Context, tx *sql.Tx, h *handler, d mesh.Delivery[T]) func(workload.Fate) error {
 	return func(fate workload.Fate) error {
-		if _, err := tx.ExecContext(ctx, workload.InsertEffect, d.ID, d.Attempt, process); err != nil {
+		if _, err := tx.ExecContext(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {
 			return err
 		}
 		// A wait for the database postpones the event. That takes an attempt's number, but none of the planned failures.
-		postponed := d.MaxAttempts - workload.MaxRetries
+		postponed := d.MaxAttempts - h.setup.attempts
 		return fate.Result(d.Attempt - postponed)
 	}
 }

@@ -34,6 +34,6 @@ func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
 	if err != nil {
 		return err
 	}
-	m.Handle(withShortWaits(h.ordered(workload.Late))...)
+	m.Handle(h.withShortWaits(h.ordered(workload.Late))...)
 	return m.Run(ctx)
 }

@@ -34,7 +34,12 @@ func run() error {
 	late := flag.Bool("late", false, "the writer also writes for the consumer whose owner starts late")
 	ownerFile := flag.String("owner-file", "", "the handler starts the late owner when this file exists")
 	subscribers := flag.String("subscribers", "", "the handler starts a subscriber when this folder has a file with its name")
+	hasDefaults := flag.Bool("defaults", false, "the service has the newest defaults, and a small pool")
 	flag.Parse()
+	setup := explicit
+	if *hasDefaults {
+		setup = recommended
+	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -46,7 +51,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	cfg.MaxConns = 16
+	cfg.MaxConns = setup.poolSize
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return err
@@ -60,10 +65,10 @@ func run() error {
 	case "handler":
 		db := stdlib.OpenDBFromPool(pool)
 		defer db.Close()
-		h := &handler{name: *name, pool: pool, db: db, journal: journal, ownerFile: *ownerFile, subscribers: *subscribers, log: log}
+		h := &handler{name: *name, setup: setup, pool: pool, db: db, journal: journal, ownerFile: *ownerFile, subscribers: *subscribers, log: log}
 		return h.run(ctx)
 	case "platform", "customers":
-		p := &platform{name: *name, pool: pool, log: log}
+		p := &platform{name: *name, setup: setup, pool: pool, log: log}
 		return p.run(ctx, *role == "customers", *rate)
 	}
 	return fmt.Errorf("there is no role %q", *role)

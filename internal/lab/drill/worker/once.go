@@ -34,7 +34,7 @@ func (h *handler) handleBatch(ctx context.Context, tx *sql.Tx, b mesh.Batch[json
 		h.journal.Append(workload.Begin, d.ID, d.Attempt)
 	}
 	return eachEvent(b, func(d mesh.Delivery[json.RawMessage]) error {
-		return h.runBegun(ctx, &d.Event, d.Attempt, insertEffect(ctx, tx, h.name, d))
+		return h.runBegun(ctx, &d.Event, d.Attempt, insertEffect(ctx, tx, h, d))
 	})
 }
 

@@ -18,9 +18,10 @@ import (
 
 // platform is the reference application: its handlers and a relay, or its customers.
 type platform struct {
-	name string
-	pool *pgxpool.Pool
-	log  zerolog.Logger
+	name  string
+	setup setup
+	pool  *pgxpool.Pool
+	log   zerolog.Logger
 }
 
 func (p *platform) run(ctx context.Context, customers bool, rate float64) error {
@@ -29,7 +30,7 @@ func (p *platform) run(ctx context.Context, customers bool, rate float64) error 
 		return err
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Instance: p.name, DrainTimeout: 10 * time.Second, Logger: p.log})
+	m, err := mesh.New(nc, mesh.Config{Defaults: p.setup.defaults, Instance: p.name, DrainTimeout: 10 * time.Second, Logger: p.log})
 	if err != nil {
 		return err
 	}

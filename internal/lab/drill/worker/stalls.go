@@ -20,9 +20,7 @@ func stalledSubscriptions() []mesh.Subscription {
 	slot := mesh.Handle(mesh.RawRoute(workload.StallSlot, workload.EventType), hang)
 	slot.Limit = mesh.Limit{Concurrency: 1}
 	slot.Timeout = time.Second
-	return []mesh.Subscription{
-		slot,
-		mesh.Handle(mesh.RawRoute(workload.StallHung, workload.EventType), hang),
-		mesh.Handle(mesh.RawRoute(workload.StallPaused, workload.EventType), hang),
-	}
+	hung := mesh.Handle(mesh.RawRoute(workload.StallHung, workload.EventType), hang)
+	hung.Timeout = 10 * time.Minute
+	return []mesh.Subscription{slot, hung, mesh.Handle(mesh.RawRoute(workload.StallPaused, workload.EventType), hang)}
 }

@@ -109,7 +109,7 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 			}
 			sub.Ordered = true
 			sub.HoldOnFailure = s.Is(workload.Holding)
-			m.Handle(withShortWaits(fairIfDrawn(string(s), sub))...)
+			m.Handle(h.withShortWaits(fairIfDrawn(string(s), sub))...)
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
