@@ -281,10 +281,9 @@ func TestEventAfterItsDeadlineIsLateEvenIfItsStepHasNotBegun(t *testing.T) {
 	w.handleWithLate(def)
 	w.start(def, "A", "book")
 	w.tryCard("A", "60")
-	w.fire("A")
-	w.await("A", "running card.tried")
-	w.fire("A")
+	w.fire("A") // the next step's deadline is then due by itself
 	w.await("A", "undone")
+	w.wantCount(`effect where what like 'undone(card.tried: no answer by %' or what = 'late(card 60)'`, 2)
 }
 
 func TestFlowThatDoneStartsGetsNoEventOfTheFirst(t *testing.T) {
