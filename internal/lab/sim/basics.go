@@ -119,7 +119,7 @@ func replayAll(w *world) {
 	f := w.gather()
 	hopeless := func(mark string) bool { e := w.event(mark); return e != nil && e.Script == "bad" }
 	for db, rows := range f.rows {
-		for _, row := range filter(rows, func(row client.Event) bool { return exhausted(row) || time.Until(row.NextRetryAt) > time.Hour }) {
+		for _, row := range filter(rows, func(row client.Event) bool { return exhausted(row) || time.Until(row.NextRetryAt) > time.Minute }) {
 			if hopeless(row.TraceId) || row.ErrorCode == "replacement_lost" { // the runbook says to skip an interrupted edit
 				w.skip(db, row)
 			} else {

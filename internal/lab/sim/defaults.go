@@ -131,6 +131,11 @@ func passNight(w *world, l line) bool {
 	return true
 }
 
+// mayLackConnection reports whether a hanging call may have kept others from a shared pool between two times.
+func (w *world) mayLackConnection(from, to time.Time) bool {
+	return slices.ContainsFunc(w.poolHoldups(w.observe()), func(s span) bool { return s.to.Sub(s.from) > patience && s.overlaps(from, to) })
+}
+
 // poolHoldups lists the spans in which a call has held a connection of a shared pool. No call is interrupted, so the
 // other transactional handlers may wait.
 func (w *world) poolHoldups(f *facts) (list []span) {

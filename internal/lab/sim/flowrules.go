@@ -136,7 +136,7 @@ func (w *world) mayMissDeadline(r *flowRecord, until time.Time) bool {
 	paused := slices.ContainsFunc(stateOf[pauseState](w).pauses, func(s *span) bool {
 		return w.readerOrStandIn(s.of).owes == nil && s.overlaps(r.began, until)
 	})
-	return refused || paused || w.delayed(r.began, until, "handler", "relay-alpha", "relay-"+w.database(w.settings["home"]).name) || w.shaken(r.began, until, "stream") ||
+	return refused || paused || w.mayLackConnection(r.began, until) || w.delayed(r.began, until, "handler", "relay-alpha", "relay-"+w.database(w.settings["home"]).name) || w.shaken(r.began, until, "stream") ||
 		r.committed.Sub(r.began) >= time.Second || w.history.has("skew")
 }
 

@@ -177,7 +177,8 @@ func (w *world) receive(conn net.Conn) {
 		}
 		w.acted("webhooks")
 		answer := http.Response{StatusCode: http.StatusNoContent, ProtoMajor: 1, ProtoMinor: 1}
-		if err := partner.perform(context.Background(), "hook", d, nil); errors.As(err, new(*mesh.PermanentError)) {
+		ctx := within(3 * handlerTimeout) // so that a request whose sender has given up counts as a failure
+		if err := partner.perform(ctx, "hook", d, nil); errors.As(err, new(*mesh.PermanentError)) {
 			answer.StatusCode = http.StatusUnprocessableEntity
 		} else if err != nil {
 			answer.StatusCode = http.StatusInternalServerError
