@@ -1,7 +1,9 @@
 # Development targets. Those with two hash signs are the everyday ones, which `make` lists.
-# They add no compiler flags, so all of them and plain `go` commands share one build cache.
 
-.PHONY: help dev demo build test test-on check check-release test-report console reference recipes pictures publish race full newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood failover postgres test-postgres setup tools dist release-test dist-test
+# With one set of flags, all targets and all clones share their compiled packages.
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+
+.PHONY: help dev demo build test test-on check check-slow check-release test-report console reference recipes pictures publish race full newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood failover postgres test-postgres setup tools dist release-test dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 help:
@@ -34,7 +36,7 @@ pictures: postgres build # those of the console in docs/pictures, of a demo that
 	mkdir -p docs/pictures
 	go -C tools/dev run ./pictures ../../bin/jetmesh ../../docs/pictures
 
-publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.7.0 TO=URL|folder; with the whole test suite: FULL=1
+publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.7.0 TO=URL|folder; with make check: FULL=1
 	@go -C tools/dev build -o ../../bin/publish ./publish
 	@bin/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 
@@ -46,7 +48,7 @@ ALL := ./... ./tools/dev/... ./examples/recipes/...
 LINTS := lint-code lint-modules lint-tools lint-console
 
 # GOGC trades memory for processor time.
-race full $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
+race full soak-tests $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
 
 test-report:
 	@go -C tools/dev build -o ../../bin/testreport ./testreport
@@ -82,8 +84,11 @@ test-on: # the quick tests on other servers: make test-on POSTGRES=/usr/lib/post
 	@scripts/test-on.sh '$(POSTGRES)' '$(NATS)' $(FLAGS)
 
 # The stages run one after the other. Beside another one, the tests' servers would miss the product's timeouts.
-check: ## run the quick tests, lint and all other tests; needs Node 20
+check: ## run the quick tests, lint and the full tests; needs Node 20
 	@scripts/check.sh test setup lint full race tools
+
+check-slow: # the tests that `make check` leaves out; every night, and before a release
+	@scripts/check.sh soak-tests saga-gate
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = $(sort $(dir $(shell grep -rlx --include='*_test.go' //test:race .)))
@@ -116,8 +121,10 @@ CLUSTER ?= 1
 soak: postgres ## run the drill, which kills real processes: DURATION=20m SEED=1 CLUSTER=3
 	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER) $(FLAGS)
 
-soak-tests: setup # the tests that take long
-	$(WORKSPACE) go test $(call part,all) -tags full,soak -run Soak -timeout 1h -count 1 -v $(ALL)
+SOAKED = $(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestSoak' .)))
+
+soak-tests: setup test-report # the tests that take minutes each; some of them: PKG=./saga RUN=SoakPairs
+	@$(call gotest,all,soak-tests) -p 2 -tags full,soak -timeout 1h -run '$(or $(value RUN),^TestSoak)' $(FLAGS) $(or $(PKG),$(SOAKED))
 
 SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count 1 -timeout 0
 
@@ -192,7 +199,7 @@ setup: test-postgres # all programs that tests run
 # A Go whose standard library has no known vulnerability that jetmesh reaches; make dist fails if that is no longer so.
 DIST_GO ?= go1.27.3
 
-dist: check-release # archives, packages and images of the committed state in dist/: make dist VERSION=v0.7.0
+dist: check-slow check-release # archives, packages and images of the committed state in dist/: make dist VERSION=v0.7.0
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -version "$(VERSION)" $(FLAGS)
 
 release-test: postgres test-report # builds this machine's archive, image and deb, installs and runs them

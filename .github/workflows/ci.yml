@@ -73,11 +73,12 @@ jobs:
     name: make ${{ matrix.target }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
         target:
+          - check-slow
           - check-release
           - sim-gate
           - sim DURATION=60m
@@ -91,11 +92,11 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      # Ubuntu denies user namespaces by default. The tests of the release need them.
+      # Ubuntu denies user namespaces by default. Chromium's sandbox and the tests of the release need them.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make ${{ matrix.target }} SEED="$GITHUB_RUN_NUMBER"
       - name: Keep the histories that violated a rule, with their logs
-        if: always() && startsWith(matrix.target, 'sim')
+        if: always()
         uses: actions/upload-artifact@v4
         with:
           name: histories-${{ strategy.job-index }}

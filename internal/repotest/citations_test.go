@@ -3,6 +3,7 @@ package repotest
 import (
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -33,6 +34,9 @@ func TestEachPromiseHasATest(t *testing.T) {
 		lines, _, _ = strings.Cut(lines, "\n#")
 		if first := citation.FindStringSubmatch(lines); first == nil || first[1] == "" {
 			t.Errorf("testdata/promises.md names no package and test under the heading %q", promise)
+		}
+		if !slices.ContainsFunc(citation.FindAllStringSubmatch(lines, -1), func(m []string) bool { return !strings.HasPrefix(m[2], "TestSoak") }) {
+			t.Errorf("make check runs none of the tests of %q", promise)
 		}
 	}
 	if len(bold) < 50 {

@@ -37,6 +37,19 @@ func TestQuickTestsStartNoProcess(t *testing.T) {
 	})
 }
 
+// make soak-tests finds its tests by their names, and no other target builds their files.
+func TestEachTestOfTheSoakTierIsRun(t *testing.T) {
+	t.Parallel()
+	soakTier := regexp.MustCompile(`\A//go:build .*\bsoak\b`)
+	walk(t, ".go", func(path, text string) {
+		for _, test := range testFunction.FindAllStringSubmatch(text, -1) {
+			if soakTier.MatchString(text) && !strings.HasPrefix(test[1], "TestSoak") && test[1] != "TestMain" {
+				t.Errorf("no target runs %s in %s: begin its name with TestSoak", test[1], path)
+			}
+		}
+	})
+}
+
 // go doc and pkg.go.dev read no file behind a build tag.
 func TestExamplesAreInTheQuickTier(t *testing.T) {
 	t.Parallel()

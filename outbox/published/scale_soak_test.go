@@ -10,7 +10,7 @@ import (
 )
 
 // This test logs how long searches take in a log of 10^6 events of 500 types, one of which has 1,000 subscribers.
-func TestSearchesOfALargeLog(t *testing.T) {
+func TestSoakSearchesOfALargeLog(t *testing.T) {
 	l := newLog(t, 1_000_000, 500)
 	exec(t, l, `insert into mesh.topic_subscriber (consumer, event_type, place) select 'c' || i, 't7', 900000 from generate_series(1, 1000) i`)
 	middle := epoch.Add(500_000 * time.Second)

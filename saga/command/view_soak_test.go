@@ -17,7 +17,7 @@ import (
 )
 
 // A view of very many commands lists them all, each once, and tells how long a page takes.
-func TestViewOfAHundredThousandCommands(t *testing.T) {
+func TestSoakViewOfAHundredThousandCommands(t *testing.T) {
 	e := start(t)
 	const n = 100_000
 	began := e.m.Now().UTC()

@@ -20,7 +20,7 @@ var quickChecks = []string{
 	"go vet -C tools/dev -tags full ./...",
 	"go vet -C examples/recipes ./...",
 	"go test ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
-	"go test -C tools/dev -short ./publish",
+	"go test -C tools/dev ./publish",
 	"go test -run Version ./cmd/jetmesh/internal/cli",
 }
 
@@ -29,7 +29,7 @@ func main() {
 	flag.StringVar(&r.module, "module", "", "path to publish under, such as github.com/acme/jetmesh")
 	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.7.0")
 	flag.StringVar(&r.to, "to", "", "where to: the URL of a git repository, or a folder, which is made if it does not exist")
-	full := flag.Bool("full", false, "run the whole test suite on the release, not only a few checks")
+	full := flag.Bool("full", false, "run make check on the release, not only a few checks")
 	flag.Parse()
 	if *full {
 		r.checks = []string{"make check"}
