@@ -47,6 +47,21 @@ const (
 	TestAdvanceUndo Difference = "test-advance-undo" // one Advance can time out a step and its undo
 )
 
+// The differences between 0.6 and 0.7. Each comment gives the result of 0.6.
+const (
+	ConsumerTime      Difference = "consumer-time"       // --consumer selects by the same time as --subscriber
+	RefillForgetNotes Difference = "refill-forget-notes" // subs refill --forget-notes also takes the events that were sent before its start
+)
+
+// The differences between 0.7 and 0.8. Each comment gives the result of 0.7. Programs with mesh.Defaults keep the first four.
+const (
+	LongRuns          Difference = "long-runs"           // a subscriber is stalled if long runs fill a process's slots
+	PostponedHealth   Difference = "postponed-health"    // postponed events do not make a subscriber retrying
+	PostponedSlots    Difference = "postponed-slots"     // a tenant whose slow calls postpone counts as failing
+	FlowDroppedEvents Difference = "flow-dropped-events" // only UndoInLate flags a flow for dropped events with AllowMore
+	JSONWarning       Difference = "json-warning"        // with -o json, the warning about --since and --until goes to stderr
+)
+
 // releases has the differences for which a release's number stands.
 var releases = map[string][]Difference{
 	"0.4": {
@@ -55,6 +70,8 @@ var releases = map[string][]Difference{
 		ResetWrites, ResetSkips, RepeatedFlags, DeadLetterOutbox, UnknownID, TestAdvance,
 	},
 	"0.5": {FlowEarlyCalls, FlowItemFields, RefillFrom, TestAdvanceUndo},
+	"0.6": {ConsumerTime, RefillForgetNotes},
+	"0.7": {LongRuns, PostponedHealth, PostponedSlots, FlowDroppedEvents, JSONWarning},
 }
 
 // Old reports whether the user wants the older result. It reads the variable each time, so a program may set it in main

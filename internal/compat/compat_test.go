@@ -33,7 +33,7 @@ func TestReleaseStandsOnlyForItsOwnDifferences(t *testing.T) {
 }
 
 func TestManualHasEachDifference(t *testing.T) {
-	next := map[string]string{"0.4": "0.5", "0.5": "0.6"}
+	next := map[string]string{"0.4": "0.5", "0.5": "0.6", "0.6": "0.7", "0.7": "0.8"}
 	for number, differences := range releases {
 		page, err := os.ReadFile("../../docs/upgrade/" + next[number] + ".md")
 		if err != nil {
