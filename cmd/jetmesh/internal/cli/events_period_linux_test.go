@@ -10,26 +10,33 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/compat"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
-	t.Parallel()
-	const warning = "would select differently"
-	o := operated(t)
+const clockWarning = "would select differently"
+
+// withLateCopy has an exhausted event of sms, which was published before the time between, and copied after it.
+func withLateCopy(t *testing.T) (o *operatedMesh, published time.Time, between string) {
+	o = operated(t)
 	published, err := time.Parse(time.RFC3339Nano, o.publishMembers("ann", 1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	between := o.publishMembers("nobody", 0)
+	between = o.publishMembers("nobody", 0)
 	topic := mesh.Topic[struct{}]{Type: "member.joined", AggregateType: "member"}
 	o.Handle(mesh.Subscribe("sms", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error {
 		return mesh.Permanent(errors.New("no number"))
 	}))
 	o.Relay(outbox.RelayConfig{})
 	o.await("ann-1", "events ls --subscriber sms --status exhausted")
+	return o, published, between
+}
 
+func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
+	t.Parallel()
+	o, published, between := withLateCopy(t)
 	times := strings.NewReplacer("BEFORE", published.Add(-time.Hour).Format(time.RFC3339), "BETWEEN", between)
 	for _, test := range []struct {
 		filter                     string
@@ -47,12 +54,12 @@ func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
 		check := func(command, sign string, inPipe, onTerminal bool) {
 			line := "events " + command + " " + times.Replace(test.filter)
 			code, out, errs := runCommand(t, strings.Fields(line)...)
-			if code != exitOK || strings.Contains(out, sign) != inPipe || strings.Contains(errs, warning) != test.warns {
+			if code != exitOK || strings.Contains(out, sign) != inPipe || strings.Contains(errs, clockWarning) != test.warns {
 				t.Errorf("%s in a pipe: want %+v, got exit code %d:\n%s%s", command, test, code, out, errs)
 			}
 			code, out = screenOf(t, line)
 			out = strings.Join(strings.Fields(out), " ")
-			if code != exitOK || strings.Contains(out, sign) != onTerminal || strings.Contains(out, warning) != test.warns {
+			if code != exitOK || strings.Contains(out, sign) != onTerminal || strings.Contains(out, clockWarning) != test.warns {
 				t.Errorf("%s on a terminal: want %+v, got exit code %d:\n%s", command, test, code, out)
 			}
 		}
@@ -62,11 +69,36 @@ func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
 	}
 	o.expect(exitOK, "1 event would", "", "events replay --dry-run --consumer sms --since "+between)
 
-	skip := strings.Fields("events skip --yes -o json --subscriber sms --until " + between)
-	if code, _, errs := runCommand(t, skip...); code != exitOK || !json.Valid([]byte(errs)) || !strings.Contains(errs, warning) {
-		t.Errorf("exit code %d, stderr %q; want 0, and the warning as JSON", code, errs)
+	warningOf := func(line string) string {
+		var answer struct{ Warning string }
+		code, out, errs := runCommand(t, strings.Fields("events "+line+" -o json --subscriber sms --until "+between)...)
+		if err := json.Unmarshal([]byte(out), &answer); err != nil || code != exitOK || errs != "" {
+			t.Errorf("%s: want one document and nothing on stderr, got exit code %d:\n%s%s", line, code, out, errs)
+		}
+		return answer.Warning
 	}
-	if code, _, errs := runCommand(t, skip...); code != exitOK || errs != "" {
-		t.Errorf("exit code %d, stderr %q; want no warning of an event that is skipped already", code, errs)
+	for _, line := range []string{"ls", "ls --all", "skip --dry-run", "skip --dry-run --all-outboxes", "skip --yes"} {
+		if got := warningOf(line); !strings.Contains(got, clockWarning) {
+			t.Errorf("%s: the answer has the warning %q", line, got)
+		}
+	}
+	if got := warningOf("skip --yes"); got != "" {
+		t.Errorf("got %q; want no warning of an event that is skipped already", got)
+	}
+}
+
+// It is not parallel, because the libraries read the process's own variable.
+func TestScriptsChooseTheClockAndThePlaceOfItsWarning(t *testing.T) {
+	o, _, between := withLateCopy(t)
+	for _, value := range []string{"0.6", string(compat.ConsumerTime)} {
+		t.Setenv(compat.Variable, value)
+		o.expect(exitOK, "0 events would", "", "events skip --dry-run --consumer sms --since "+between)
+	}
+	for _, value := range []string{"0.7", string(compat.JSONWarning)} {
+		t.Setenv(compat.Variable, value)
+		code, out, errs := runCommand(t, strings.Fields("events ls -o json --subscriber sms --since "+between)...)
+		if code != exitOK || strings.Contains(out, clockWarning) || !json.Valid([]byte(errs)) || !strings.Contains(errs, clockWarning) {
+			t.Errorf("%s: want the warning as JSON on stderr, got exit code %d:\n%s%s", value, code, out, errs)
+		}
 	}
 }

@@ -83,7 +83,8 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 					return dbs.err
 				}
 				// A script that uses the former name has undone only the effects of the events sent since --from.
-				sentOnly := cmd.CalledAs() == "refill" && (opts.ForgetNotes || compat.RefillFrom.Old())
+				repeatsEffects := opts.ForgetNotes && !compat.RefillForgetNotes.Old()
+				sentOnly := cmd.CalledAs() == "refill" && (repeatsEffects || compat.RefillFrom.Old())
 				var done outbox.Refilled
 				var sentEarlier int
 				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/compat"
 	"jetmesh/internal/text/input"
 )
 
@@ -51,8 +52,8 @@ func (c *adminCall) printHint(format string, args ...any) {
 	}
 }
 
-// warn is printHint for a text that a script's author must see too. With -o json, stderr carries only JSON, and after a
-// failure only the error. There the text waits until the command has succeeded.
+// warn is printHint for a text that a script's author must see too. With -o json the answer carries the text, so call warn
+// before that is printed.
 func (c *adminCall) warn(text string) {
 	c.warning = text
 	c.printHint("%s", operate.Wrap(operate.Printable(text), 2, operate.Width(c.errs)))
@@ -73,7 +74,7 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 		if err := do(c, args); err != nil {
 			return err
 		}
-		if c.json && c.warning != "" {
+		if c.json && c.warning != "" && compat.JSONWarning.Old() {
 			_ = settings.PrintJSON(c.errs, map[string]string{"warning": c.warning}) // the command's work is done
 		}
 		c.printConsoleLink(recorder)

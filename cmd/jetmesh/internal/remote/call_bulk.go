@@ -176,7 +176,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	case !bulk.detach:
 		err = c.waitForJob(started.Value.Id, started.Value.OtherJobs...)
 	case c.json:
-		err = operate.PrintJSON(c.out, started.Body)
+		err = c.printWithWarning(started.Body)
 	default:
 		_, err = fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
 	}
@@ -193,7 +193,7 @@ func incompleteError(k resource, incomplete bool, remedy string) error {
 
 func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[client.BatchPreview]) error {
 	if c.json {
-		return operate.PrintJSON(c.out, preview.Body)
+		return c.printWithWarning(preview.Body)
 	}
 	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", quantity.Grouped(preview.Value.Count, k.noun), v.participle, quantity.Number(refusedCount(preview.Value)))
 	printOvertaken(c.out, k, preview.Value.Overtaken, overtakenFlagHint)
@@ -215,7 +215,7 @@ func refusedCount(p client.BatchPreview) int { return max(p.RefusedCount, len(p.
 func (c *adminCall) reportEmptyBatch(k resource, v verb, preview operate.Answer[client.BatchPreview]) (err error) {
 	switch {
 	case c.json:
-		err = operate.PrintJSON(c.out, preview.Body)
+		err = c.printWithWarning(preview.Body)
 	case len(preview.Value.Refused) == 0:
 		c.printHint("There are no %ss to %s.", k.noun, v.infinitive)
 	default:

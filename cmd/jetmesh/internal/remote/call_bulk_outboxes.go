@@ -133,7 +133,11 @@ func (c *adminCall) printParts(k resource, v verb, parts []outboxPart) error {
 		}
 	}
 	if c.json {
-		if err := settings.PrintJSON(c.out, map[string]any{"items": parts}); err != nil {
+		answer := struct {
+			Items   []outboxPart `json:"items"`
+			Warning string       `json:"warning,omitempty"`
+		}{parts, c.answerWarning()}
+		if err := settings.PrintJSON(c.out, answer); err != nil {
 			return err
 		}
 	}

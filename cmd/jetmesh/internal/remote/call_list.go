@@ -196,6 +196,9 @@ func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 func (c *adminCall) printListEnd(fields map[string]json.RawMessage) error {
 	rest := map[string]any{}
 	maps.Copy(rest, c.remarks)
+	if warning := c.answerWarning(); warning != "" {
+		rest["warning"] = warning
+	}
 	for name, value := range fields {
 		if name != "items" && name != "nextCursor" {
 			rest[name] = value

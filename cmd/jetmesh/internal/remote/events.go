@@ -59,6 +59,9 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
+		if c.json { // the answer carries the warning
+			f.warnOfOtherClock(c, q, disputedPagesOfList)
+		}
 		var err error
 		if file.isSet() {
 			defer c.hintAtOutboxes()
@@ -66,7 +69,7 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		} else {
 			err = c.listEvents(&f, q, p)
 		}
-		if err == nil {
+		if err == nil && !c.json {
 			f.warnOfOtherClock(c, q, disputedPagesOfList)
 		}
 		if err == nil && text == "" { // counts cannot filter by it
