@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/cookiejar"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -89,7 +91,7 @@ func TestCookieIsLimitedToTheConsolesPathAtItsAddress(t *testing.T) {
 		}
 		return strings.Join(all, ", ")
 	}
-	const limited = "set /ops, remove /"
+	const limited = "set , remove /ops, remove /" // the cookie has no Path
 	for header, want := range map[string]string{
 		"Referer: https://example.com/ops/events?a=b": limited,
 		"Origin: https://example.com":                 limited,
@@ -103,8 +105,54 @@ func TestCookieIsLimitedToTheConsolesPathAtItsAddress(t *testing.T) {
 		if got := changes("POST", header); got != want {
 			t.Errorf("login with %s: %s, want %s", header, got, want)
 		}
-		if got, want := changes("DELETE", header), "remove /ops, remove /"; got != want {
+		if got, want := changes("DELETE", header), "remove , remove /ops, remove /, remove /ops"+base; got != want {
 			t.Errorf("logout with %s: %s, want %s", header, got, want)
+		}
+	}
+}
+
+func TestLoginWorksWhetherOrNotTheProxyRewritesTheCookiesPath(t *testing.T) {
+	t.Parallel()
+	const console = "http://example.com/ops"
+	s := serve(t, meshtest.New(t), func(c *admin.Config) { c.ConsoleURL = console })
+	at := func(address string) *url.URL {
+		u, _ := url.Parse(address)
+		return u
+	}
+	for _, root := range []string{"/", "/ops/"} { // the latter as with nginx's proxy_cookie_path / /ops/
+		jar, _ := cookiejar.New(nil)
+		receive := func(cookies ...*http.Cookie) {
+			for _, c := range cookies {
+				if rest, hasPath := strings.CutPrefix(c.Path, "/"); hasPath {
+					c.Path = root + rest
+				}
+			}
+			jar.SetCookies(at(console+base+"/session"), cookies)
+		}
+		session := func(method string) {
+			answer := s.ask(method, base+"/session", "", "Referer: "+console+"/", "Sec-Fetch-Site: same-origin")
+			receive((&http.Response{Header: answer.header}).Cookies()...)
+		}
+		logInAsBefore := func() {
+			receive(&http.Cookie{Name: "jetmesh_session", Value: "of-0.6", Path: "/"}, &http.Cookie{Name: "jetmesh_session", Value: "of-0.7", Path: "/ops"})
+		}
+
+		logInAsBefore()
+		session("POST")
+		sent := jar.Cookies(at(console + base + "/me"))
+		if len(sent) != 1 || s.raw("GET", base+"/me", "", []string{"Cookie: " + sent[0].String()}).status != http.StatusOK {
+			t.Errorf("with %s, the browser sends %d cookies after the login, want one that is valid", root, len(sent))
+		}
+		for _, other := range []string{"/", "/shop", base + "/me"} {
+			if len(jar.Cookies(at("http://example.com"+other))) > 0 {
+				t.Errorf("with %s, the host's %s gets the token", root, other)
+			}
+		}
+
+		logInAsBefore()
+		session("DELETE")
+		if left := len(jar.Cookies(at(console+base+"/me"))) + len(jar.Cookies(at(console+"/ops/"))); left > 0 {
+			t.Errorf("with %s, the logout leaves %d cookies", root, left)
 		}
 	}
 }

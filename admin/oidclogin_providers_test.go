@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
 	"strings"
@@ -142,6 +143,32 @@ func TestClientSecretAloneDoesNotMakeASession(t *testing.T) {
 		if r := c.s.raw("GET", base+"/me", "", []string{c.session}); r.status != c.want {
 			t.Errorf("%s: got %v, want status %d", what, r, c.want)
 		}
+	}
+}
+
+func TestLoginAtAProviderRemovesTheTokensCookieBehindAProxy(t *testing.T) {
+	t.Parallel()
+	const console = "http://example.com/ops"
+	s := serve(t, meshtest.New(t), provider{idToken: object{"groups": "sre"}}.start(t).configure, func(c *admin.Config) { c.ConsoleURL = console })
+	jar, _ := cookiejar.New(nil)
+	session, _ := url.Parse(console + base + "/session")
+	jar.SetCookies(session, []*http.Cookie{{Name: "jetmesh_session", Value: s.token}})
+	for page := console + "/auth/login"; page != console+"/"; {
+		public, _ := url.Parse(page)
+		r, _ := http.NewRequestWithContext(t.Context(), "GET", strings.Replace(page, console, s.base, 1), nil)
+		for _, c := range jar.Cookies(public) {
+			r.AddCookie(c)
+		}
+		got, err := asker.Transport.RoundTrip(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got.Body.Close()
+		jar.SetCookies(public, got.Cookies())
+		page = got.Header.Get("Location")
+	}
+	if left := jar.Cookies(session); len(left) != 1 || left[0].Name != "jetmesh_person" {
+		t.Errorf("the API gets %d cookies, want only the person's", len(left))
 	}
 }
 

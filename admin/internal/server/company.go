@@ -136,9 +136,8 @@ func (x *exchange) finishLogin(ctx context.Context, query url.Values) oidclogin.
 		return r
 	}
 	x.s.logins.Record(ctx, x.auditEntry(audit.OutcomeOK, 200, ""))
-	if x.c.Cookies(sessionCookie) != "" { // an earlier token must not take over when the session expires
-		x.setCookie(&fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)})
-	}
+	// An earlier token must not take over when the session expires. Behind a proxy, this route does not receive its cookie.
+	x.setCookie(&fiber.Cookie{Name: sessionCookie, Expires: time.Unix(1, 0)})
 	return r
 }
 

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
 )
 
 // sessionCookie is the HttpOnly cookie that holds a console user's token.
@@ -48,19 +49,29 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 	console, err := url.Parse(x.s.deps.Console.URL)
 	belowPath := err == nil && console.Path != "" && c.Path == "/"
 	if belowPath && (c.Value == "" || x.cameThrough(console)) {
-		// Other applications on the proxy's host must not receive the token. Fiber keeps only one cookie of a name.
-		limited := http.Cookie{
-			Name: c.Name, Value: c.Value, Path: console.EscapedPath(), Expires: c.Expires, HttpOnly: true, Secure: c.Secure, SameSite: http.SameSiteStrictMode,
-		}
-		addCookie(x.c, &limited)
-		hostWide := limited // an earlier login may have left it
-		hostWide.Path = "/"
-		hostWide.Value = ""
-		hostWide.Expires = time.Unix(1, 0)
-		addCookie(x.c, &hostWide)
+		x.setCookieBelow(console.EscapedPath(), c)
 		return
 	}
 	x.c.Cookie(c)
+}
+
+// setCookieBelow keeps the token from the other applications on a proxy's host. The cookie has no Path, which a proxy might
+// rewrite. The browser then takes the folder of the login's address, which is the root of the API.
+func (x *exchange) setCookieBelow(consolePath string, c *fiber.Cookie) {
+	// Fiber would add a Path, and keeps only one cookie of a name.
+	cookie := http.Cookie{Name: c.Name, Value: c.Value, Expires: c.Expires, HttpOnly: true, Secure: c.Secure, SameSite: http.SameSiteStrictMode}
+	addCookie(x.c, &cookie)
+
+	stale := []string{consolePath, "/"} // those of release 0.7, and of a login at another address
+	if c.Value == "" {
+		stale = append(stale, consolePath+peers.BasePath) // a provider's callback lies in another folder
+	}
+	cookie.Value = ""
+	cookie.Expires = time.Unix(1, 0)
+	for _, path := range stale {
+		cookie.Path = path
+		addCookie(x.c, &cookie)
+	}
 }
 
 // cameThrough reports whether the client has used the console's public address, and not another, such as a forwarded port.
