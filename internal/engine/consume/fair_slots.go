@@ -4,6 +4,9 @@ import (
 	"context"
 	"maps"
 	"time"
+
+	"jetmesh/internal/compat"
+	"jetmesh/internal/engine/invoke"
 )
 
 // With FairBy, a process shares its slots among tenants, so that one tenant's hanging calls do not stop the others:
@@ -17,8 +20,7 @@ import (
 
 const (
 	slowCall = time.Second
-	// A tenant is failing after so many slow calls in a row have failed or postponed their event, until a call
-	// succeeds.
+	// A tenant is failing after so many slow calls in a row have failed, until a call succeeds.
 	failingAfter = 2
 	// tenantMemory is how long a runner remembers that tenants compete, or that one is failing. It outlasts the default
 	// Timeout.
@@ -186,6 +188,14 @@ func (s *slots) countShareLocked(d *delivery, sign int) {
 	if d.share.isUnstarted {
 		s.shares.unstarted += sign
 	}
+}
+
+// countsAgainstTenant reports whether a call's result is a failure for rule 3. Only with Defaults, a postponement is one.
+func (r *runner) countsAgainstTenant(f *invoke.Failure) bool {
+	if isPlanned(f) {
+		return r.bus.Defaults.Release != "" || compat.PostponedSlots.Old()
+	}
+	return f != nil
 }
 
 // noteResult records how a call has ended, before its slot goes to the next delivery.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/compat"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
@@ -170,6 +172,38 @@ func TestOnlyTheDefaultsKeepSlotsFromALoneTenant(t *testing.T) {
 				time.Sleep(gatewayTimeout)
 				expectMost("after its recovery", want.healthy)
 				s.expectAllHandledOnce()
+			})
+		})
+	}
+}
+
+func TestSlowPollsThatPostponeAreFailuresOnlyWithDefaults(t *testing.T) {
+	for name, c := range map[string]struct {
+		release, variable string
+		slots             int64
+	}{
+		"plain":    {slots: 16},
+		"defaults": {release: "0.7", slots: 8},
+		"variable": {variable: "0.7", slots: 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				s.must(os.Setenv(compat.Variable, c.variable)) // on fake time, the test has a process of its own
+				g := &gateway{shop: s}
+				s.Mesh.Defaults.Release = c.release
+				g.serve(mesh.Handle(placed.For("billing"), func(ctx context.Context, d mesh.Delivery[int]) error {
+					poll, cancel := context.WithTimeout(ctx, 1200*time.Millisecond)
+					defer cancel()
+					return mesh.Postpone(time.Hour, g.call(poll, d))
+				}))
+				s.write("hanging0", "", 60)
+				s.write("hanging1", "", 60)
+				time.Sleep(4 * time.Second)
+				g.most.Store(0)
+				time.Sleep(2 * time.Second)
+				if got := g.most.Load(); got != c.slots {
+					s.t.Errorf("the polls have had %d slots, want %d", got, c.slots)
+				}
 			})
 		})
 	}
