@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -108,6 +109,7 @@ func logStall(ctx context.Context, f *flowstate.Flow) {
 // its events.
 func (h *handler[S, Tx]) next(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (flowstate.Result, error) {
 	def := h.Definition.advised(ctx, *h.def)
+	def.MayDropAllowed = defaults.From(ctx).Release != ""
 	result := flowstate.Next(def, f, m)
 	if result.Call != flowstate.Undone || m.Unwatched {
 		return result, nil

@@ -247,7 +247,7 @@ func TestFlowWithoutEarlyCallsStallsAtAnAddedTwin(t *testing.T) {
 	}
 }
 
-func TestNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T) {
+func TestWithDefaultsNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T) {
 	t.Parallel()
 	paid, scanned := await("paid"), await("scanned").AllowMore()
 	for _, n := range []int{25, 450} {
@@ -264,9 +264,40 @@ func TestNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T) {
 			"UndoInLate, undone":  {steps{paid, scanned.UndoInLate()}, scans + "cancel", "too_late:1", "undone mismatch"},
 			"without AllowMore":   {steps{paid, await("scanned")}, scans + "cancel", "too_late:1", "undone mismatch"},
 		} {
-			if got := startScript(t, c.steps...).play(c.play); !strings.Contains(got, c.late) || !strings.HasSuffix(" "+got, " "+c.ending) {
+			s := startScript(t, c.steps...)
+			s.def.MayDropAllowed = true
+			if got := s.play(c.play); !strings.Contains(got, c.late) || !strings.HasSuffix(" "+got, " "+c.ending) {
 				t.Errorf("%s, %d events: got %q, want %q and %q", name, n, got, c.late, c.ending)
 			}
+		}
+	}
+}
+
+func TestUndoneFlowIsFlaggedForDroppedEventsThatLateWouldGet(t *testing.T) {
+	paid, packed, scanned := await("paid"), await("packed"), await("scanned").AllowMore()
+	scans := func(n int) string { return strings.Repeat("scanned:1 ", n) }
+	const flagged = "undone mismatch"
+	for name, c := range map[string]struct {
+		variable     string
+		steps        steps
+		play, ending string
+	}{
+		"all are kept":           {"", steps{paid, scanned}, scans(21) + "cancel", "undone"},
+		"one is dropped":         {"", steps{paid, scanned}, scans(22) + "cancel", flagged},
+		"hundreds are dropped":   {"", steps{paid, scanned}, scans(450) + "cancel", flagged},
+		"all passed on at once":  {"", steps{paid, scanned}, "cancel " + scans(30), "undone"},
+		"dropped after the end":  {"", steps{paid, scanned}, "cancel " + scans(201), flagged},
+		"done":                   {"", steps{paid, scanned}, scans(450) + "paid:2", "done"},
+		"undone after its step":  {"", steps{paid, scanned, packed}, scans(450) + "paid:2 cancel", "undone"},
+		"passed over, done":      {"", steps{packed, scanned.If(never), paid}, scans(30) + "packed:2 paid:3 " + scans(200), "done"},
+		"passed over, undone":    {"", steps{scanned.If(never), paid}, scans(30) + "cancel", flagged},
+		"the step's other type":  {"", steps{packed.Or(scanned), paid}, "packed:2 " + scans(30) + "cancel", flagged},
+		"beside 20 late answers": {"", steps{paid, packed, scanned}, scans(30) + strings.Repeat("paid:2 ", 21) + "packed:3", "done"},
+		"as in 0.7":              {"0.7", steps{paid, scanned}, scans(450) + "cancel", "undone"},
+	} {
+		t.Setenv(compat.Variable, c.variable)
+		if got := " " + startScript(t, c.steps...).play(c.play); !strings.HasSuffix(got, " "+c.ending) {
+			t.Errorf("%s: got %q, want %q", name, got[max(len(got)-60, 0):], c.ending)
 		}
 	}
 }

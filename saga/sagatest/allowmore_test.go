@@ -10,14 +10,24 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"
 	"jetmesh/saga/sagatest"
 )
 
-func TestCancelledFlowIsNotFlaggedForManyAllowedEvents(t *testing.T) {
+func TestCancelledFlowIsFlaggedForManyAllowedEventsUnlessItHasDefaults(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{})
+	for release, problem := range map[string]string{"": "mismatch", "0.7": ""} {
+		t.Run("release "+release, func(t *testing.T) {
+			t.Parallel()
+			cancelAfterManyEvents(t, mesh.Defaults{Release: release}, problem)
+		})
+	}
+}
+
+func cancelAfterManyEvents(t *testing.T, defaults mesh.Defaults, wantProblem string) {
+	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
 	steps := []flow.Step[int]{flow.Sleep[int](time.Hour), flow.Await[int](shipped).AllowMore()}
 	runner := flow.New(env.Outbox, flow.Definition[int]{Name: "delivery", Steps: steps})
 	var gotFirst atomic.Bool
@@ -43,7 +53,7 @@ func TestCancelledFlowIsNotFlaggedForManyAllowedEvents(t *testing.T) {
 	if err := env.Pool.QueryRow(t.Context(), `select coalesce(problem, '') from mesh.flow`).Scan(&problem); err != nil {
 		t.Fatal(err)
 	}
-	if problem != "" || !gotFirst.Load() {
+	if problem != wantProblem || !gotFirst.Load() {
 		t.Errorf("the flow has the problem %q; Late got the first event: %t", problem, gotFirst.Load())
 	}
 }

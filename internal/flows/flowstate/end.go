@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"jetmesh/internal/compat"
 )
 
 // A LooseEnd is an event or a successful request that the flow's result does not account for. The flow undoes a
@@ -26,6 +28,8 @@ type LooseEnd struct {
 	Key string `json:"key,omitempty"`
 	// IfUndone means that a Mismatch does no harm to a flow that gets done.
 	IfUndone bool `json:"ifUndone,omitempty"`
+	// Dropped is the type of the events with AllowMore for which a Mismatch stands. It matters only if they would.
+	Dropped string `json:"dropped,omitempty"`
 }
 
 const (
@@ -46,6 +50,8 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 		l = LooseEnd{Key: "overflow", Mismatch: overflowText}
 	case t.undoesInLate(t.stepNamed(l.Step)):
 		l = t.overflowOfAllowed(l)
+	case t.notesDropped():
+		l = droppedLike(l)
 	default:
 		return
 	}
@@ -57,8 +63,12 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 // hasRoomFor reports whether the flow can keep another loose end. Each event with AllowMore has room of its own, so that
 // it displaces no others, and only its repeats are limited.
 func (t *transition) hasRoomFor(l LooseEnd) bool {
+	if l.Dropped != "" {
+		return true
+	}
 	if !t.hasAllowMore(l) {
-		return len(slices.DeleteFunc(slices.Clone(t.LooseEnds), t.hasAllowMore)) < maxLooseEnds
+		hasOwnRoom := func(o LooseEnd) bool { return o.Dropped != "" || t.hasAllowMore(o) }
+		return len(slices.DeleteFunc(slices.Clone(t.LooseEnds), hasOwnRoom)) < maxLooseEnds
 	}
 	differs := func(o LooseEnd) bool { return o.Step != l.Step || o.Answer.Type != l.Answer.Type }
 	return l.Reason != ReasonSecondEvent || len(slices.DeleteFunc(slices.Clone(t.LooseEnds), differs)) < maxLooseEnds
@@ -70,6 +80,17 @@ func (t *transition) overflowOfAllowed(l LooseEnd) LooseEnd {
 		return LooseEnd{Key: "overflow of allowed events", Mismatch: overflowText, IfUndone: true}
 	}
 	return LooseEnd{Key: "overflow", Mismatch: overflowText}
+}
+
+// notesDropped reports whether dropping an event with AllowMore, but without UndoInLate, may flag the flow.
+func (t *transition) notesDropped() bool {
+	mayBeUndone := t.Cause != nil || !t.State.Finished()
+	return mayBeUndone && !t.def.MayDropAllowed && !compat.FlowDroppedEvents.Old()
+}
+
+// droppedLike returns the loose end that stands for the dropped events of l's step and type.
+func droppedLike(l LooseEnd) LooseEnd {
+	return LooseEnd{Step: l.Step, Key: "dropped " + l.Step + " " + l.Answer.Type, Mismatch: overflowText, IfUndone: true, Dropped: l.Answer.Type}
 }
 
 // reportLooseEnd adds a loose end. If the flow has already finished, it deals with the loose end at once.

@@ -89,8 +89,11 @@ func (t *transition) handleEvent() {
 	}
 	if !needed && t.hasSeenEnoughOf(spare) {
 		t.ignore(EntryLate, s.Name)
-		if t.undoesInLate(s) {
+		switch {
+		case t.undoesInLate(s):
 			t.reportLooseEnd(t.overflowOfAllowed(spare))
+		case t.notesDropped():
+			t.reportLooseEnd(droppedLike(spare))
 		}
 		return
 	}

@@ -79,6 +79,9 @@ func (t *transition) allowsMore(l LooseEnd) bool {
 
 // isExpected reports whether the application wants to hear nothing of an event that takes no step.
 func (t *transition) isExpected(l LooseEnd) bool {
+	if l.Dropped != "" {
+		l = LooseEnd{Step: l.Step, Answer: Answer{Type: l.Dropped}, Reason: ReasonSecondEvent}
+	}
 	s := t.stepNamed(l.Step)
 	allowed := s.Status == StepDone && t.allowsMore(l)
 	switch {

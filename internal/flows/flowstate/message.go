@@ -79,6 +79,8 @@ type Definition struct {
 	Blank    func(data json.RawMessage, known []string) []string
 	Converts bool // Read can convert old data
 	HasLate  bool // the runner has a function for loose ends
+	// MayDropAllowed means that dropped events with AllowMore flag the flow only if their step has UndoInLate.
+	MayDropAllowed bool
 }
 
 // A StepDefinition has either Events, or To and Request, or a Kind. All other functions are optional.
