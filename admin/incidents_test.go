@@ -94,7 +94,9 @@ func TestLongJobsWithAQueueAreStalledOnlyOnceTheyTimeOut(t *testing.T) {
 		o.write("export", 4)
 		for range 7 {
 			time.Sleep(31 * time.Second)
-			o.expectNobodyCalled()
+			if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
+				t.Fatalf("the overview says: %s", verdict)
+			}
 			for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
 				if f.Subject == "export" && f.Level != "ok" {
 					t.Fatalf("doctor says: %s", f.Found)
@@ -376,7 +378,9 @@ func TestProcessWithALongJobIsNotStuckWhenAnotherFinishesItsOwn(t *testing.T) {
 		}
 		o.write("export", 8)
 		time.Sleep(115 * time.Second)
-		o.expectNobodyCalled()
+		if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
+			t.Errorf("the overview says: %s", verdict)
+		}
 	})
 }
 

@@ -4087,6 +4087,7 @@ components:
         evidence: {type: string, description: 'follows the name of the subscription, as in "is behind: 398 events waiting"'}
         remedy: {type: string}
         since: {type: string, format: date-time}
+        planned: {type: boolean, description: 'of retrying and blocked: the events are only postponed, which is no failure. A program with Defaults has no such condition'}
     HealthCounts:
       type: object
       description: subscriptions by the level of their health
@@ -4094,6 +4095,7 @@ components:
       properties:
         ok: {type: integer}
         notice: {type: integer}
+        planned: {type: integer, description: 'of notice: their only condition is planned; absent if 0'}
         attention: {type: integer}
     SubscriptionList:
       type: object
@@ -4610,6 +4612,7 @@ components:
             type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
             events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
             events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed.
+            If its program has no Defaults, that cause is events-failing with a plannedText instead.
             events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names.
             events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health.
             events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name).
@@ -4617,6 +4620,7 @@ components:
             subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service.
             relay-silent and outbox-unanswered occur only with outbox=*.
         text: {type: string, description: in a sentence}
+        plannedText: {type: string, description: 'of events-failing: present if the events are only postponed, and says so. Show it to people in place of text'}
         remedy: {type: string, description: 'what to do, in a sentence or two'}
         needsPerson: {type: boolean, description: 'false: it is retried, or ends by itself'}
         count: {type: integer, description: 'of events, commands, sagas or messages'}

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/overdue"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
@@ -21,7 +22,7 @@ import (
 
 // eventCauses adds overdue scheduled events, stalled topics and the groups of failed events. Events that are only
 // waiting for a webhook endpoint are left to webhookCauses.
-func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally) {
+func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts) {
 	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
 	o.Causes = append(o.Causes, recurringCauses(snap.Recurring)...)
 	o.Causes = append(o.Causes, heldCauses(snap)...)
@@ -43,6 +44,7 @@ func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *sn
 		}
 	}
 	o.Causes = append(o.Causes, failureCauses(groups, snap.Owners(), t)...)
+	o.Causes = append(o.Causes, postponedCauses(groups, snap, facts)...)
 }
 
 // overdueCauses returns a cause for each group of overdue scheduled events. It reuses the code of waiting events,

@@ -17,34 +17,75 @@ import (
 	"jetmesh/saga/command"
 )
 
+// typeGroups are the failure groups of one event type at one subscription, from one outbox.
+type typeGroups struct {
+	subscription string
+	groups       []client.FailureGroup
+}
+
+// byType sorts the groups that keep selects by their type. owners maps consumers to their subscriptions.
+func byType(groups []client.FailureGroup, owners map[string]string, keep func(*client.FailureGroup) bool) (all []typeGroups) {
+	type key struct{ subscription, source, consumer, eventType string }
+	places := map[key]int{}
+	for _, g := range groups {
+		if !keep(&g) {
+			continue
+		}
+		k := key{cmp.Or(g.Subscription, owners[g.Consumer]), g.Source, g.Consumer, g.EventType}
+		if _, known := places[k]; !known {
+			places[k] = len(all)
+			all = append(all, typeGroups{subscription: k.subscription})
+		}
+		of := &all[places[k]]
+		of.groups = append(of.groups, g)
+	}
+	return all
+}
+
 // failureCauses returns a cause for each event type that fails in a subscription. Its failure groups are one problem to
 // whoever is on call, and often differ only by a name in the error. owners maps consumers to their subscriptions.
 func failureCauses(groups []client.FailureGroup, owners map[string]string, t *snapshot.Tally) (causes []client.Cause) {
-	type key struct{ subscription, source, consumer, eventType string }
-	var keys []key
-	byType := map[key][]client.FailureGroup{}
-	for _, g := range groups {
-		k := key{cmp.Or(g.Subscription, owners[g.Consumer]), g.Source, g.Consumer, g.EventType}
-		if byType[k] == nil {
-			keys = append(keys, k)
-		}
-		byType[k] = append(byType[k], g)
-	}
-	for _, k := range keys {
-		failed := slices.DeleteFunc(slices.Clone(byType[k]), func(g client.FailureGroup) bool { return g.Planned > 0 && g.Planned == g.Total })
-		if len(failed) > 0 {
-			causes = append(causes, failureCause(failed, k.subscription, t))
-		}
-		postponed := slices.DeleteFunc(byType[k], func(g client.FailureGroup) bool { return g.Planned == 0 })
-		if len(postponed) > 0 {
-			causes = append(causes, postponedCause(postponed, k.subscription))
-		}
+	for _, of := range byType(groups, owners, func(g *client.FailureGroup) bool { return g.Planned == 0 || g.Planned != g.Total }) {
+		causes = append(causes, failureCause(of.groups, of.subscription, t))
 	}
 	return causes
 }
 
-// eventsPostponed is the errorCode of a cause about postponed events.
+// postponedCauses returns a cause for each event type that a handler has postponed.
+func postponedCauses(groups []client.FailureGroup, snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []client.Cause) {
+	for _, of := range byType(groups, snap.Owners(), func(g *client.FailureGroup) bool { return g.Planned > 0 }) {
+		sub := &mesh.SubscriptionState{Name: of.subscription}
+		if i := slices.IndexFunc(snap.Subscriptions, func(s mesh.SubscriptionState) bool { return s.Name == of.subscription }); i >= 0 {
+			sub = &snap.Subscriptions[i]
+		}
+		c := postponedCause(of.groups, of.subscription)
+		if facts.CountsPostponedAsRetrying(sub) {
+			c = asRetrying(&c, of)
+		}
+		causes = append(causes, c)
+	}
+	return causes
+}
+
+// asRetrying returns the cause that monitors would get if the postponed events had failed. People still read that they
+// have not.
+func asRetrying(postponed *client.Cause, of typeGroups) client.Cause {
+	groups := slices.Clone(of.groups)
+	for i := range groups {
+		g := &groups[i]
+		g.Total = g.Planned
+		g.Planned, g.Exhausted = 0, 0
+	}
+	c := failureCause(groups, of.subscription, &snapshot.Tally{})
+	c.PlannedText = postponed.Text
+	c.Command = postponed.Command
+	return c
+}
+
+// eventsPostponed is the errorCode of a cause about postponed events, unless they count as retrying.
 const eventsPostponed = "events_postponed"
+
+func isPostponed(c *client.Cause) bool { return c.ErrorCode == eventsPostponed || c.PlannedText != "" }
 
 // postponedCause sums up the postponed events of one type. The largest group supplies the reason. Its code is that of
 // [overdueCauses].

@@ -77,7 +77,7 @@ func (s *Handlers) addCauses(ctx context.Context, o *client.Overview, snap *snap
 		add        func()
 	}{
 		{"outbox:relay:view", func() { relayCauses(o, snap, facts) }},
-		{"outbox:event:view", func() { s.eventCauses(ctx, o, snap, t) }},
+		{"outbox:event:view", func() { s.eventCauses(ctx, o, snap, t, facts) }},
 		{"outbox:compensation-command:view", func() { s.commandCauses(ctx, o) }},
 		{"outbox:saga:view", func() { sagaCauses(o, snap) }},
 		{"outbox:subscription:view", func() { subscriptionCauses(o, snap, facts) }},
@@ -131,7 +131,7 @@ func causePriority(c client.Cause) int {
 		c.NeedsPerson && c.Kind == "subscription",
 		c.NeedsPerson && c.Code == client.EventsWaiting && c.Kind == "events" && c.ErrorCode != aggregateHeld && !strings.HasPrefix(c.ErrorCode, "recurring_"),
 		c.NeedsPerson,
-		c.ErrorCode != eventsPostponed,
+		!isPostponed(&c),
 		true,
 	}, true)
 }
@@ -215,7 +215,7 @@ func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot,
 	for _, list := range [][]client.Cause{o.Causes, o.Problems} {
 		for i := range list {
 			c := &list[i]
-			if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
+			if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && !isPostponed(c) && sum.Groups > 1 {
 				c.OfType = sum
 			}
 		}

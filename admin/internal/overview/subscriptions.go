@@ -35,6 +35,9 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subh
 			continue
 		}
 		*byLevel[h.Level]++
+		if len(h.Conditions) == 1 && h.Conditions[0].Planned {
+			o.Health.Planned++
+		}
 		o.Subscriptions.Total++
 		if sub.Durable.Paused {
 			o.Subscriptions.Paused++

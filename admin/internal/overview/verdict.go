@@ -38,6 +38,8 @@ func conditionOf(c *client.Cause, facts *subhealth.Facts) string {
 		return natsAway
 	case c.Code == client.ServerAway:
 		return postgresAway
+	case isPostponed(c):
+		return eventsPostponed
 	case c.Code == client.EventsFailing && c.Exhausted > 0:
 		return eventsExhausted
 	case c.Code == client.EventsFailing && c.NeedsPerson:

@@ -213,6 +213,7 @@ func (s *subject) relay() {
 func (s *subject) retries() {
 	failed := s.failures.Retrying - s.failures.Planned - s.PostponedInOrder(s.sub.Name).Failed
 	if failed <= 0 {
+		s.postponements()
 		return
 	}
 	c := Condition{State: Retrying, Level: Notice, Evidence: "has " + quantity.Of(failed, "retrying event"), Remedy: "`jetmesh overview` shows the errors"}
@@ -235,6 +236,22 @@ func (s *subject) retries() {
 		c.Evidence += "; no process has a handler for some"
 		c.Remedy = HandlerRemedy
 		c.Unhandled = true
+	}
+	s.add(c)
+}
+
+// postponements applies if all retrying events are postponed. It calls nobody.
+func (s *subject) postponements() {
+	if s.failures.Retrying == 0 || !s.CountsPostponedAsRetrying(s.sub) {
+		return
+	}
+	c := Condition{
+		State: Retrying, Level: Notice, Planned: true, Evidence: "has " + quantity.Of(s.failures.Retrying, "postponed event"),
+		Remedy: "`jetmesh overview` shows the reasons",
+	}
+	if d := s.sub.Durable; d != nil && d.Ordered { // its events are retrying only if they have failed earlier
+		c.State = Blocked
+		c.Remedy = "the service's log has the reasons"
 	}
 	s.add(c)
 }
@@ -276,7 +293,7 @@ func (s *subject) remedyOfCause(own string) string {
 		if c.Endpoint != "" && c.Replay == "" || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
 			return c.Remedy
 		}
-		if c.State == Blocked {
+		if c.State == Blocked && !c.Planned {
 			return c.Remedy + "; or " + own
 		}
 	}

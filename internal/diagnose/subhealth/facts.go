@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/marks"
@@ -37,6 +38,7 @@ type Facts struct {
 	servedSince    map[string]time.Time         // the start of its oldest running process
 	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
 	postponed      map[string]roster.Postponed  // of ordered subscriptions
+	hasDefaults    map[string]bool              // all its running processes have mesh.Defaults; absent if none runs
 	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -73,6 +75,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.servedSince = map[string]time.Time{}
 	f.surplusSince = map[string]time.Time{}
 	f.postponed = roster.PostponedInOrder(processes, f.Now)
+	f.hasDefaults = map[string]bool{}
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
 	f.services = servicesOf(processes, f.Now)
@@ -83,6 +86,9 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			f.Running[sub.Name] = f.Running[sub.Name] || silent <= roster.GoneAfter
 			if silent <= roster.GoneAfter {
 				f.handlers[sub.Name] += sub.Concurrency
+				if all, known := f.hasDefaults[sub.Name]; all || !known {
+					f.hasDefaults[sub.Name] = p.Defaults != ""
+				}
 				if since, known := f.servedSince[sub.Name]; !known || p.StartedAt.Before(since) {
 					f.servedSince[sub.Name] = p.StartedAt
 				}
@@ -103,6 +109,16 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 // PostponedInOrder returns the events that an ordered subscription has postponed. Processes before 0.7 report none.
 func (f *Facts) PostponedInOrder(subscription string) roster.Postponed {
 	return f.postponed[subscription]
+}
+
+// CountsPostponedAsRetrying reports whether monitors must hear of a subscription's postponed events as they do of
+// failures. A program without Defaults may postpone during an outage, and rely on that.
+func (f *Facts) CountsPostponedAsRetrying(sub *mesh.SubscriptionState) bool {
+	hasDefaults, runs := f.hasDefaults[sub.Name]
+	if !runs && sub.Floor != nil {
+		hasDefaults = sub.Floor.Defaults != ""
+	}
+	return !hasDefaults && !compat.PostponedHealth.Old()
 }
 
 // SetSubscribers takes facts from the state of topics, which may be nil. Set Now first.

@@ -15,18 +15,31 @@ func Health(h *client.SubscriptionHealth) DualText {
 	if h == nil {
 		return DualText{}
 	}
-	cell := DualText{Terminal: strings.ReplaceAll(h.State, "-", " "), Piped: h.State}
-	if h.State == subhealth.Blocked {
+	state, level := ShownHealth(h)
+	cell := DualText{Terminal: strings.ReplaceAll(state, "-", " "), Piped: h.State}
+	if state == subhealth.Blocked {
 		cell.Terminal = "waiting for retry"
 	}
 	switch {
-	case h.Level == subhealth.Attention:
+	case level == subhealth.Attention:
 		cell.Terminal = "! " + cell.Terminal
 		cell.Tone = Red
-	case h.Level != subhealth.OK && !slices.Contains(quietStates, h.State):
+	case level != subhealth.OK && !slices.Contains(quietStates, state):
 		cell.Tone = Amber
 	}
 	return cell
+}
+
+// ShownHealth returns the state and level for a person. It passes over postponed events, which only scripts take for
+// retrying ones.
+func ShownHealth(h *client.SubscriptionHealth) (state, level string) {
+	if h.Conditions == nil || len(*h.Conditions) == 0 || !(*h.Conditions)[0].Planned {
+		return h.State, h.Level
+	}
+	if others := (*h.Conditions)[1:]; len(others) > 0 {
+		return others[0].State, others[0].Level
+	}
+	return subhealth.Healthy, subhealth.OK
 }
 
 // quietStates are no reason to worry, although their level is not ok.
@@ -35,7 +48,10 @@ var quietStates = []string{subhealth.CatchingUp, subhealth.Disabled, subhealth.P
 // HealthWithAge is like [Health], and tells a terminal how long the oldest event has waited.
 func HealthWithAge(h *client.SubscriptionHealth) DualText {
 	cell := Health(h)
-	if h != nil && !h.OldestAt.IsZero() && h.Level != subhealth.OK {
+	if h == nil || h.OldestAt.IsZero() {
+		return cell
+	}
+	if _, level := ShownHealth(h); level != subhealth.OK {
 		cell.Terminal += ", oldest " + Age(h.OldestAt)
 	}
 	return cell

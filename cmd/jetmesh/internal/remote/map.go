@@ -101,8 +101,11 @@ func troublesOfServices(types []client.MapType) map[string][]string {
 
 // troublesOf says why a handler's subscription takes no events, or takes them late. It leaves out failures, which have a column.
 func troublesOf(h *client.MapHandler) (words []string) {
-	if h.Health != nil && !slices.Contains([]string{subhealth.Healthy, subhealth.Failing, subhealth.Retrying}, h.Health.State) {
-		words = append(words, strings.ReplaceAll(h.Health.State, "-", " "))
+	if h.Health != nil {
+		state, _ := operate.ShownHealth(h.Health)
+		if !slices.Contains([]string{subhealth.Healthy, subhealth.Failing, subhealth.Retrying}, state) {
+			words = append(words, strings.ReplaceAll(state, "-", " "))
+		}
 	}
 	if h.State == client.MapPaused || h.State == client.MapStopped {
 		words = append(words, stateNotes[h.State])

@@ -130,13 +130,14 @@ var waitingAggregates = regexp.MustCompile(` (is|are) (?:blocked|held) in (.+)\.
 
 // causeInStates words a cause with the states that lists show.
 func causeInStates(c *client.Cause) string {
+	if c.PlannedText != "" || c.ErrorCode == "events_postponed" {
+		return cmp.Or(c.PlannedText, c.Text) + " The oldest has waited " + elapsed(c.Since) + "."
+	}
 	switch c.ErrorCode {
 	case "aggregate_blocked":
 		return waitingAggregates.ReplaceAllString(c.Text, " $1 waiting in $2, behind a retrying event.")
 	case "aggregate_held":
 		return waitingAggregates.ReplaceAllString(c.Text, " $1 waiting in $2, behind an exhausted event.")
-	case "events_postponed":
-		return c.Text + " The oldest has waited " + elapsed(c.Since) + "."
 	}
 	return c.Text
 }
