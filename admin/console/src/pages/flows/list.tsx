@@ -6,7 +6,7 @@ import { useLive } from '../../api/live';
 import { useSteps } from '../../parts/beside';
 import { asked, type Filter, Filters, Pager, Segments } from '../../parts/filters';
 import { Head } from '../../parts/head';
-import { lookOf, oldestWait, shownHealth } from '../../parts/health';
+import { lookOf, oldestWait } from '../../parts/health';
 import { Sign } from '../../parts/icon';
 import { narrow } from '../../parts/narrow';
 import { Bar, Part, State } from '../../parts/states';
@@ -86,7 +86,7 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
 
 /** A flow moves only while the subscription of its definition does. */
 function Stalled(): JSX.Element {
-  const stalled = useSubscriptions().value?.filter((s) => s.name.startsWith('flow-') && s.health && shownHealth(s.health)?.level !== 'ok') ?? [];
+  const stalled = useSubscriptions().value?.filter((s) => s.name.startsWith('flow-') && s.health && s.health.level !== 'ok') ?? [];
   return (
     <>
       {stalled.slice(0, 3).map(({ name, health }) => (
