@@ -105,7 +105,7 @@ func TestCookieIsLimitedToTheConsolesPathAtItsAddress(t *testing.T) {
 		if got := changes("POST", header); got != want {
 			t.Errorf("login with %s: %s, want %s", header, got, want)
 		}
-		if got, want := changes("DELETE", header), "remove , remove /ops, remove /, remove /ops"+base; got != want {
+		if got, want := changes("DELETE", header), "remove /ops, remove /, remove /ops"+base+", remove "; got != want {
 			t.Errorf("logout with %s: %s, want %s", header, got, want)
 		}
 	}

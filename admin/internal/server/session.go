@@ -60,11 +60,12 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 func (x *exchange) setCookieBelow(consolePath string, c *fiber.Cookie) {
 	// Fiber would add a Path, and keeps only one cookie of a name.
 	cookie := http.Cookie{Name: c.Name, Value: c.Value, Expires: c.Expires, HttpOnly: true, Secure: c.Secure, SameSite: http.SameSiteStrictMode}
-	addCookie(x.c, &cookie)
-
 	stale := []string{consolePath, "/"} // those of release 0.7, and of a login at another address
-	if c.Value == "" {
-		stale = append(stale, consolePath+peers.BasePath) // a provider's callback lies in another folder
+	if c.Value != "" {
+		addCookie(x.c, &cookie)
+	} else {
+		// A provider's callback lies in another folder, and so needs the path. Curl 7.88 saves only the last removal.
+		stale = append(stale, consolePath+peers.BasePath, "")
 	}
 	cookie.Value = ""
 	cookie.Expires = time.Unix(1, 0)
