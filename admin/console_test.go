@@ -105,7 +105,9 @@ func TestCookieIsLimitedToTheConsolesPathAtItsAddress(t *testing.T) {
 		if got := changes("POST", header); got != want {
 			t.Errorf("login with %s: %s, want %s", header, got, want)
 		}
-		if got, want := changes("DELETE", header), "remove /ops, remove /, remove /ops"+base+", remove "; got != want {
+		// The login's own cookie comes last.
+		last := map[string]string{limited: "remove /, remove ", "set /": "remove , remove /"}[want]
+		if got, want := changes("DELETE", header), "remove /ops, remove /ops"+base+", "+last; got != want {
 			t.Errorf("logout with %s: %s, want %s", header, got, want)
 		}
 	}

@@ -49,7 +49,7 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 	console, err := url.Parse(x.s.deps.Console.URL)
 	belowPath := err == nil && console.Path != "" && c.Path == "/"
 	if belowPath && (c.Value == "" || x.cameThrough(console)) {
-		x.setCookieBelow(console.EscapedPath(), c)
+		x.setCookieBelow(console, c)
 		return
 	}
 	x.c.Cookie(c)
@@ -57,15 +57,20 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 
 // setCookieBelow keeps the token from the other applications on a proxy's host. The cookie has no Path, which a proxy might
 // rewrite. The browser then takes the folder of the login's address, which is the root of the API.
-func (x *exchange) setCookieBelow(consolePath string, c *fiber.Cookie) {
+func (x *exchange) setCookieBelow(console *url.URL, c *fiber.Cookie) {
 	// Fiber would add a Path, and keeps only one cookie of a name.
 	cookie := http.Cookie{Name: c.Name, Value: c.Value, Expires: c.Expires, HttpOnly: true, Secure: c.Secure, SameSite: http.SameSiteStrictMode}
+	consolePath := console.EscapedPath()
 	stale := []string{consolePath, "/"} // those of release 0.7, and of a login at another address
-	if c.Value != "" {
+	// A removal also names the API's root, because a provider's callback lies in another folder. Curl 7.88 saves only the
+	// last removal, so the cookie of this address comes last.
+	switch {
+	case c.Value != "":
 		addCookie(x.c, &cookie)
-	} else {
-		// A provider's callback lies in another folder, and so needs the path. Curl 7.88 saves only the last removal.
-		stale = append(stale, consolePath+peers.BasePath, "")
+	case x.cameThrough(console):
+		stale = []string{consolePath, consolePath + peers.BasePath, "/", ""}
+	default:
+		stale = []string{consolePath, consolePath + peers.BasePath, "", "/"}
 	}
 	cookie.Value = ""
 	cookie.Expires = time.Unix(1, 0)
