@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -215,6 +217,15 @@ func TestPostponedEventsAreRetryingForMonitorsUnlessTheProgramHasDefaults(t *tes
 		}
 		o.expectNobodyCalled()
 		expectCauses("while the services run")
+		m := o.NewMesh()
+		_, err := kv.Change(t.Context(), meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Names.OwnerDurable("adopted"), func(c *mesh.Checkpoint, _ bool) bool {
+			c.Defaults = "" // as when a process of 0.7 stores the checkpoint
+			return true
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
 		for _, stop := range stops {
 			stop()
 		}

@@ -108,7 +108,8 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 			return info, err
 		}
 	}
-	if !moved && next.Service == checkpoint.Service && next.Ahead == nil && checkpoint.Ahead == nil {
+	sameProgram := next.Service == checkpoint.Service && next.Defaults == checkpoint.Defaults
+	if !moved && sameProgram && next.Ahead == nil && checkpoint.Ahead == nil {
 		return info, nil
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
