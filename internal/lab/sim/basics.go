@@ -118,8 +118,12 @@ func hasRun(such func(run) bool) func(*world, string) bool {
 func replayAll(w *world) {
 	f := w.gather()
 	hopeless := func(mark string) bool { e := w.event(mark); return e != nil && e.Script == "bad" }
+	distant := time.Hour
+	if w.history.has("night") { // a retry that was a day away is now less than an hour away
+		distant = 10 * time.Minute
+	}
 	for db, rows := range f.rows {
-		for _, row := range filter(rows, func(row client.Event) bool { return exhausted(row) || time.Until(row.NextRetryAt) > time.Minute }) {
+		for _, row := range filter(rows, func(row client.Event) bool { return exhausted(row) || time.Until(row.NextRetryAt) > distant }) {
 			if hopeless(row.TraceId) || row.ErrorCode == "replacement_lost" { // the runbook says to skip an interrupted edit
 				w.skip(db, row)
 			} else {
