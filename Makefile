@@ -36,7 +36,7 @@ pictures: postgres build # those of the console in docs/pictures, of a demo that
 	mkdir -p docs/pictures
 	go -C tools/dev run ./pictures ../../bin/jetmesh ../../docs/pictures
 
-publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.7.0 TO=URL|folder; with make check: FULL=1
+publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.7.0 TO=URL|folder; with the whole test suite: FULL=1
 	@go -C tools/dev build -o ../../bin/publish ./publish
 	@bin/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 

@@ -86,6 +86,8 @@ jobs:
           - soak DURATION=20m CLUSTER=3
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the tests of upgrades build the earlier releases
       - uses: actions/setup-go@v5
         with:
           go-version: 1.26.x

@@ -29,10 +29,10 @@ func main() {
 	flag.StringVar(&r.module, "module", "", "path to publish under, such as github.com/acme/jetmesh")
 	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.7.0")
 	flag.StringVar(&r.to, "to", "", "where to: the URL of a git repository, or a folder, which is made if it does not exist")
-	full := flag.Bool("full", false, "run make check on the release, not only a few checks")
+	full := flag.Bool("full", false, "run the whole test suite on the release, not only a few checks")
 	flag.Parse()
 	if *full {
-		r.checks = []string{"make check"}
+		r.checks = []string{"make check", "make check-slow"}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
