@@ -124,6 +124,14 @@ func (w *world) mayBeReset(f *facts, e *event) bool {
 	return false
 }
 
+// mayHaveAwaitedReset reports whether an event may have been postponed before a run, because its read model was being
+// emptied. Such an attempt has a number, but calls no handler.
+func (w *world) mayHaveAwaitedReset(r run) bool {
+	return r.reader == "report" && slices.ContainsFunc(stateOf[resetState](w).loose, func(reset looseReset) bool {
+		return !reset.done && reset.asked.Before(r.began)
+	})
+}
+
 // isSuperseded reports whether a row's delivery log says that a reset has kept it from the handler.
 func (w *world) isSuperseded(db *database, row client.Event) bool {
 	shown, err := w.admin(db).GetEvent(call(), row.Id)

@@ -96,7 +96,7 @@ func checkAttempts(w *world, f *facts) {
 		if r.last < r.attempt || r.last < r.attempt+r.settings.attempts(r.reader)-spent-1 && !awaited {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
 		}
-		if w.checks("attempts", awaited, i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {
+		if w.checks("attempts", awaited || w.mayHaveAwaitedReset(r), i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {
 			w.fail("attempts", r.reader, "call %d with %s is called attempt %d", r.offers+1, r.Mark, r.attempt)
 		}
 	}
