@@ -22,7 +22,7 @@ func (s *slots) checkSurplusLocked(t *tenant) {
 		return
 	}
 	// A tenant that seems alone may hide others: behind its ordered retries, or behind the surplus of a former process.
-	mayHideOthers := s.r.order != nil && (t.isFailing() || len(t.first) > s.windowLocked())
+	mayHideOthers := s.r.order != nil && (t.isFailing() || len(t.retries) > 0 || len(t.first) > s.windowLocked())
 	if s.sharesLocked() || mayHideOthers {
 		s.waiting.change(t, func() { t.surplus = true })
 	}

@@ -84,6 +84,9 @@ func (s *shop) compareRetriesWithSuccesses(ordered bool) {
 			s.t.Errorf("the quiet tenant has waited for %s behind %s, and for %s behind successes", wait, consumer, longest["successes"])
 		}
 	}
+	if wait := longest["postponements"]; ordered && wait > 2*call { // the process pulls past a tenant whose retries wait
+		s.t.Errorf("the quiet tenant has waited for %s behind ordered postponements, want at most two calls", wait)
+	}
 	var failures, logged int
 	const count = `select sum(retry_count), (select count(*) from mesh.outbox_attempt where error_code <> '') from mesh.outbox`
 	s.must(s.Pool.QueryRow(s.Context(), count).Scan(&failures, &logged))
