@@ -183,7 +183,13 @@ func TestGroupOfAnotherOutboxOpensThere(t *testing.T) {
 	b := newTab(t, shop.base, desk)
 	b.openWithSwitch("/failures?errorText=ledger")
 	b.await("both groups", func() bool { return eval[bool](b, `document.querySelectorAll('a.group').length === 2`) })
-	eval[chromedp.Void](b, `[...document.querySelectorAll('a.group')].find((a) => a.innerText.includes('customer')).click()`)
+	b.press("Events")
+	b.gone("2 groups")
+	// The click comes as soon as the group is drawn, before the page has opened the first group by itself.
+	eval[chromedp.Void](b, `new MutationObserver((_, observer) => {
+		const group = [...document.querySelectorAll('a.group')].find((a) => a.innerText.includes('customer'))
+		if (group) { observer.disconnect(); group.click() }
+	}).observe(document.body, { childList: true, subtree: true }); history.pushState(null, '', '/failures?errorText=ledger'); void dispatchEvent(new PopStateEvent('popstate'))`)
 	b.sees("1 event failing since")
 	b.press("Open in billing")
 	b.gone("These events belong to")

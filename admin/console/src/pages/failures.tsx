@@ -83,7 +83,7 @@ function useChosen(all: readonly Group[], read: boolean): { chosen: Group | unde
   // A link to a consumer's failures of one type means the group itself, also on a phone; from there one goes back to the list.
   const linked = useRef(query.has('consumer') && query.has('eventType'));
   useEffect(() => {
-    if (!read) return;
+    if (!read || place.value.query !== query) return; // an effect runs late, and must not undo a click that came first
     const opens = !narrow.value || linked.current;
     linked.current = false;
     if (!opens || (key && !filteredOut)) return;
