@@ -54,7 +54,8 @@ export function followHistory(moved: () => void): void {
   restore(current.y ?? 0);
   addEventListener('pagehide', () => history.replaceState({ ...current, y: scrollY }, ''));
   addEventListener('popstate', () => {
-    const left = current, open = closeDialog;
+    const left = current;
+    const open = document.querySelector('dialog[open]') ? closeDialog : undefined; // a dialog reports its closing late
     leave();
     current = stored();
     open?.();
