@@ -12,9 +12,13 @@ package mesh
 //     and resumes a minute after a crash.
 //   - The log goes to slog.Default().
 //
+// Release "0.8" has all of that, and two more for a database that goes back in time:
+//   - After a proven loss, its ordered subscribers and flows wait for jetmesh recover.
+//   - A new event is exhausted, not dropped, if a lost event has had its idempotency key.
+//
 // A command executor has the defaults of its mesh. Give the same value to saga.Config and outboxtest.Config.
 type Defaults struct {
-	// Release is "0.7", or empty.
+	// Release is "0.8", "0.7", or empty.
 	Release string
 	// Tenant names the header that holds the tenant, such as "tenant"; optional. It is the default of
 	// [Subscription].FairBy and of a saga's ContextHeaders. It requires Release.

@@ -65,7 +65,7 @@ func NewSQL(db *sql.DB) Client[*sql.Tx] {
 	if db != nil {
 		c.begin = func(ctx context.Context) (inbox.Transaction[*sql.Tx], error) {
 			tx, err := sqltx.OnPool(ctx, db)
-			return inbox.SQL[*sql.Tx]{Tx: tx}, err
+			return &inbox.SQL[*sql.Tx]{Tx: tx}, err
 		}
 	}
 	return c
@@ -95,7 +95,7 @@ func NewORM[Tx any](begin func(context.Context) (Tx, error), sqlTx func(Tx) SQLT
 	if begin != nil {
 		c.begin = func(ctx context.Context) (inbox.Transaction[Tx], error) {
 			tx, err := sqltx.Begin(ctx, begin, func(tx Tx) anydriver.SQLMethods { return sqlTx(tx) })
-			return inbox.SQL[Tx]{Tx: tx}, err
+			return &inbox.SQL[Tx]{Tx: tx}, err
 		}
 	}
 	return c

@@ -67,7 +67,9 @@ func (t begunPgx) Insert(ctx context.Context, n inbox.Note) (bool, string, error
 }
 
 // Noted needs no id, because pgx reads the answer to COMMIT.
-func (begunPgx) Noted(string) {}
+func (begunPgx) Noted(inbox.Insertion) {}
+
+func (t begunPgx) Session() string { return inbox.SessionOf(t.Conn()) }
 
 func (t begunPgx) FailedToBegin() bool {
 	lazy, ok := t.Tx.(*lazytx.Tx)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/mesh"
 )
 
@@ -36,6 +37,8 @@ type batchItem struct {
 	Time          time.Time       `json:"time,omitzero"`
 	Data          json.RawMessage `json:"data,omitempty"`
 	DataBase64    []byte          `json:"dataBase64,omitempty"` // replaces Data if the payload is not JSON
+
+	IdempotencyKey string `json:"idempotencyKey,omitempty"`
 }
 
 // A batcher combines the events of concurrent handlers into one request, and gives each event the request's result. If
@@ -73,6 +76,7 @@ type sendFunc func(e *mesh.Event, maySend func() bool) (*Attempt, error)
 // add puts an event into the open batch and waits for its result. The caller that opened the batch sends it.
 func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, maySend func() bool, send sendFunc) (*Attempt, error) {
 	item := batchItem{ID: e.ID, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Time: e.Time, DataBase64: e.Payload}
+	item.IdempotencyKey = action.ID(e)
 	if (e.ContentType == "" || strings.Contains(e.ContentType, "json")) && json.Valid(e.Payload) {
 		item.Data = e.Payload
 		item.DataBase64 = nil

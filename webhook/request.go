@@ -13,8 +13,11 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/mesh"
 )
+
+const headerIdempotencyKey = "Webhook-Idempotency-Key"
 
 // A delivery holds the settings for sending one event: the endpoint's, overridden by the event's headers.
 type delivery struct {
@@ -65,10 +68,12 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 		h[automatic.name] = []string{escape(automatic.value)}
 	}
 	if d.owner {
-		h.Set("Webhook-Idempotency-Key", escape(e.MsgID()))
+		h.Set(headerIdempotencyKey, escape(e.MsgID()))
 		for name, value := range d.eventHeaders {
 			h.Set(name, escape(value))
 		}
+	} else if id := action.ID(e); id != "" {
+		h.Set(headerIdempotencyKey, id)
 	}
 	d.setTraceHeaders(ctx, e, h)
 	if !*d.Signing {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/flows/flowstate"
@@ -50,8 +51,31 @@ func (v *Vanished) listRequests(ctx context.Context, db database, all receivers)
 	}
 	v.requests = nil
 	slices.SortFunc(v.Events, func(a, b VanishedEvent) int { return cmp.Compare(a.seq, b.seq) })
-	return v.dropSentReminders(ctx, db)
+	if err := v.dropSentReminders(ctx, db); err != nil {
+		return err
+	}
+	return v.countDoneFlows(ctx, db)
 }
+
+func (v *Vanished) countDoneFlows(ctx context.Context, db database) error {
+	var flows []string
+	for _, e := range v.reminders {
+		if flow, _, _ := strings.Cut(e.Headers[flowstate.HeaderKey], "/"); uuid.Validate(flow) == nil {
+			flows = append(flows, flow)
+		}
+	}
+	if len(flows) == 0 {
+		return nil
+	}
+	const query = `select count(*) from {{schema}}.flow where id = any($1::text[]::uuid[]) and state = $2`
+	if err := db.QueryRow(ctx, query, []any{flows, string(flowstate.Done)}, &v.doneFlows); err != nil {
+		return fmt.Errorf("look up the flows of vanished undos: %w", err)
+	}
+	return nil
+}
+
+// DoneDespiteUndo counts the flows that have ended as done before they were told of their vanished undos.
+func (v *Vanished) DoneDespiteUndo() int { return v.doneFlows }
 
 // reminderOf returns the event that tells a flow of its vanished undo. The undo's answer would do that too, but it may come
 // after the flow has ended, or have vanished with a participant in the same database.

@@ -39,6 +39,7 @@ type survey struct {
 	runs          []marks.Run
 	overtaking    map[string]bool   // by the reader's key: its inbox has notes from after its loss
 	rewinds       map[string]rewind // by source id
+	unreviewed    bool              // the database's own outbox has an alarm
 	warnings      []string
 	subscriptions map[string]*mesh.SubscriptionState
 	outboxes      map[string]knownOutbox // by source id

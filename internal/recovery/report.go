@@ -16,6 +16,7 @@ type Report struct {
 	Warnings    []string  // what an operator should know before approving
 	Refusal     error     // why the repair cannot be approved; usually nil
 	WentBackTo  time.Time // zero unless the database is known to have been restored
+	Alarms      bool      // its outbox or a change of server may have an alarm, which [Accept] ends
 	HasMark     bool      // NATS has a copy of the database's mark, so that a loss would be noticed
 }
 
@@ -36,6 +37,7 @@ type Subscriber struct {
 	Waiting   int `json:"waiting"`
 	Exhausted int `json:"exhausted"`
 
+	Waits       bool     `json:"waits,omitempty"` // its processes handle no event until the approval
 	OutOfOrder  bool     `json:"outOfOrder,omitempty"`
 	NotRepaired []string `json:"notRepaired,omitempty"` // a sentence for each, with its remedy
 
@@ -114,7 +116,7 @@ func (r Report) Against(plan Report) Report {
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func (s *survey) report(all *marks.Losses) Report {
-	r := Report{HasMark: s.mark.HasCopy, Warnings: s.warnings}
+	r := Report{HasMark: s.mark.HasCopy, Alarms: s.unreviewed || s.mark.Doubt != nil, Warnings: s.warnings}
 	if own := s.rewinds[s.source()]; own.isReported(s.op.Mesh.Now()) {
 		r.WentBackTo = own.Since
 	}
@@ -134,7 +136,7 @@ func (s *survey) report(all *marks.Losses) Report {
 
 // describe reports false for a doubt about which nothing can be done.
 func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
-	row = Subscriber{Subscription: l.Subscription, Consumer: l.Consumer, Since: l.Since, Until: l.Until, RowsRead: l.RowsRead(), Ordered: s.isOrdered(l)}
+	row = Subscriber{Subscription: l.Subscription, Consumer: l.Consumer, Since: l.Since, Until: l.Until, RowsRead: l.RowsRead(), Ordered: s.isOrdered(l), Waits: l.Waits}
 	sub, toAsk := s.subscriptionOf(&l.Reader), s.toAsk(l)
 	row.Pulled = sub != nil && sub.Durable != nil && sub.Durable.Waiting > 0 && !sub.Durable.Paused
 	proven := false

@@ -13,8 +13,9 @@ import (
 	"jetmesh/outbox"
 )
 
-// A database that only publishes has no mark. Its relay's lease shows a restore instead, but only until a relay has run
-// there again. So an operator's command stores what it has seen, for later runs and for the outbox's subscribers.
+// A database that only publishes has no mark. Its relay's lease shows a restore instead, until a relay has run there again.
+// That relay stores the period, unless it is of 0.7. So an operator's command stores what it has seen too, for later runs
+// and for the outbox's subscribers.
 
 // A rewind is the period whose events an outbox has lost in its latest restores. It is stored; keep its JSON.
 type rewind struct {
@@ -61,6 +62,17 @@ func (s *survey) readRewinds(ctx context.Context) (err error) {
 	if s.rewinds, err = kv.Under[rewind](ctx, s.bucket(), string(floors.Rewind)); err != nil {
 		return err
 	}
+	noticed, err := s.store.Rewinds(ctx)
+	if err != nil {
+		return err
+	}
+	for source, r := range noticed.Outboxes {
+		if r.Alarming() { // it is reported for as long as nobody has seen it
+			r.Proven.NoticedAt = s.op.Mesh.Now().UTC()
+		}
+		s.rewinds[source] = s.rewinds[source].with(r.Proven)
+		s.unreviewed = s.unreviewed || source == s.source() && r.Alarming()
+	}
 	var since *time.Time
 	recorded := s.outboxes[s.source()].recorded
 	args := []any{recorded.Epoch, recorded.LeaseEnd, meshaccess.Engine(s.op.Mesh).Bus.Tuning.Lease.Seconds()}
@@ -73,24 +85,32 @@ func (s *survey) readRewinds(ctx context.Context) (err error) {
 	return nil
 }
 
-// NoteVanished stores the period in which the operator's database has lost events, if it has.
+// NoteVanished stores the period in which the operator's database has lost events, if it has, and ends its outbox's alarm.
 func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
-	if v.Count == 0 && !v.Trimmed {
-		return nil
-	}
 	s := newSurvey(op)
 	if err := s.read(ctx, Options{}); err != nil {
 		return err
 	}
-	v.sent.NoticedAt = op.Mesh.Now().UTC()
-	return s.storeRewind(ctx, s.rewinds[s.source()].with(v.sent))
+	now := op.Mesh.Now().UTC()
+	own := s.rewinds[s.source()]
+	if v.Count > 0 || v.Trimmed {
+		v.sent.NoticedAt = now
+		return s.storeRewind(ctx, own.with(v.sent))
+	}
+	if !own.isReported(now) && !s.unreviewed {
+		return nil
+	}
+	return s.store.Review(ctx, s.source(), own.Period)
 }
 
 func (s *survey) storeRewind(ctx context.Context, r rewind) error {
 	if r.Since.IsZero() {
 		return nil
 	}
-	return s.bucket().Set(ctx, floors.Rewind.Key(s.source()), r)
+	if err := s.bucket().Set(ctx, floors.Rewind.Key(s.source()), r); err != nil {
+		return err
+	}
+	return s.store.Review(ctx, s.source(), r.Period)
 }
 
 // wentBackToo reports whether another outbox has itself lost events whose effects a loss may have taken.

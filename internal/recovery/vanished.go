@@ -30,7 +30,8 @@ type Vanished struct {
 	SearchedSince time.Time       `json:"searchedSince,omitzero"`
 	Count         int             `json:"count"` // without those that were written again
 	WrittenAgain  int             `json:"writtenAgain,omitempty"`
-	HasSent       bool            `json:"-"` // the outbox has had a relay
+	KeysReused    int             `json:"keysReused,omitempty"` // among Count
+	HasSent       bool            `json:"-"`                    // the outbox has had a relay
 	HasFlows      bool            `json:"-"`
 	Events        []VanishedEvent `json:"events,omitempty"`
 
@@ -38,6 +39,8 @@ type Vanished struct {
 	// other receivers: of the events that were written again, and of those that may be.
 	GetTwice    []string `json:"getTwice,omitempty"`
 	MayGetTwice []string `json:"mayGetTwice,omitempty"`
+	// MayDropNew are the receivers of events whose keys were used again, which jetmesh cannot check for clashes.
+	MayDropNew []string `json:"mayDropNew,omitempty"`
 	// Participants have got requests or undos that their flows no longer know of.
 	Participants []string `json:"participants,omitempty"`
 	// Endpoints has the names of the webhook endpoints among the receivers, by their subscriptions.
@@ -49,6 +52,7 @@ type Vanished struct {
 
 	requests  []VanishedEvent // of flows, and their undos; only during the search
 	reminders []mesh.Event    // see [RemindFlows]
+	doneFlows int             // that the reminders come too late for
 }
 
 // A VanishedEvent is one message. A published event has one for each subscriber.
@@ -61,8 +65,10 @@ type VanishedEvent struct {
 	AggregateID   string    `json:"aggregateId"`
 	Key           string    `json:"idempotencyKey,omitempty"`
 	Consumer      string    `json:"consumer"`
-	// WrittenAgain says that a newer event has its key: a handler has run again, or an id was issued again.
+	// WrittenAgain says that a newer event has its key, and its cause or payload: a handler or a client has repeated it.
 	WrittenAgain bool `json:"writtenAgain,omitempty"`
+	// KeyReusedBy is the id of a newer event that has its key for another action, as when an id was issued again.
+	KeyReusedBy string `json:"keyReusedBy,omitempty"`
 	// Subscriptions by whether the message was delivered to them. A delivery does not prove a success.
 	DeliveredTo []string `json:"deliveredTo,omitempty"`
 	WaitsFor    []string `json:"waitsFor,omitempty"`
@@ -131,7 +137,7 @@ func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstr
 			first = cmp.Or(first, e.seq)
 		}
 		if len(batch) == vanishedBatch {
-			lookupErr = v.add(ctx, db, batch, all)
+			lookupErr = v.add(ctx, db, messages, batch, all)
 			batch = nil
 		}
 		return lookupErr == nil
@@ -139,7 +145,7 @@ func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstr
 	if err := cmp.Or(lookupErr, err); err != nil {
 		return 0, err
 	}
-	if err := v.add(ctx, db, batch, all); err != nil {
+	if err := v.add(ctx, db, messages, batch, all); err != nil {
 		return 0, err
 	}
 	return first, v.listRequests(ctx, db, all)
@@ -201,7 +207,7 @@ func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own
 }
 
 // add adds those of the events that have vanished.
-func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent, all receivers) error {
+func (v *Vanished) add(ctx context.Context, db database, messages streamread.Source, events []VanishedEvent, all receivers) error {
 	var rowIDs, ids, consumers, types []string
 	var times []time.Time
 	for _, e := range events {
@@ -219,12 +225,10 @@ func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent,
 	for _, i := range missing {
 		gone = append(gone, events[i])
 	}
-	again, err := findWrittenAgain(ctx, db, gone)
-	if err != nil {
+	if err := compareSuccessors(ctx, db, messages, gone); err != nil {
 		return fmt.Errorf("look up the keys of vanished events: %w", err)
 	}
-	for i, e := range gone {
-		e.WrittenAgain = again[i]
+	for _, e := range gone {
 		if e.event.Headers[flowstate.HeaderKey] != "" {
 			v.requests = append(v.requests, e)
 		} else {
@@ -253,6 +257,10 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		case e.Key == "" || r.dropsRepeats(e.Type):
 		case e.WrittenAgain:
 			v.GetTwice = with(v.GetTwice, r.title())
+		case e.KeyReusedBy != "":
+			if r.endpoint == nil || r.endpoint.Owner { // other endpoints do not get the key
+				v.MayDropNew = with(v.MayDropNew, r.title())
+			}
 		default:
 			v.MayGetTwice = with(v.MayGetTwice, r.title())
 		}
@@ -261,6 +269,9 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		v.WrittenAgain++
 	} else {
 		v.Count++
+	}
+	if e.KeyReusedBy != "" {
+		v.KeysReused++
 	}
 	v.sent.Since = cmp.Or(v.sent.Since, e.SentAt)
 	v.sent = v.sent.Including(&marks.Period{Since: e.SentAt, Until: e.SentAt})

@@ -61,6 +61,7 @@ var packages = []string{
 	"internal/engine/taptypes",
 	"internal/engine/readers",
 	"mesh/event",
+	"internal/engine/action",
 	"internal/engine/check",
 	"internal/engine/travel",
 	"internal/engine/defaults",

@@ -5,32 +5,33 @@ import (
 	"errors"
 	"time"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
 // Discard deletes a dead letter for an operator. A tap has no row that could be skipped, so its event counts as skipped
-// from then on. An owner's event stays failed.
+// from then on. So does the copy of a dropped clash. An owner's other events stay failed.
 func Discard(ctx context.Context, m *mesh.Mesh, seq uint64, by string) error {
 	letter, err := m.DeadLetter(ctx, seq)
 	if err != nil {
 		return err
 	}
 	if letter.ID != "" {
-		if err := skipAtTap(ctx, m, &letter, by); err != nil {
+		if err := skipWithoutRow(ctx, m, &letter, by); err != nil {
 			return err
 		}
 	}
 	return m.DiscardDeadLetter(ctx, seq)
 }
 
-func skipAtTap(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, by string) error {
+func skipWithoutRow(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, by string) error {
 	engine := meshaccess.Engine(m)
 	to, err := engine.Registry.Destination(ctx, letter.Subscription)
 	for hops := 0; err == nil && to.Durable == nil && to.Floor != nil && to.Floor.RenamedTo != "" && hops < 10; hops++ {
 		to, err = m.Subscription(ctx, to.Floor.RenamedTo)
 	}
-	if errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Kind != mesh.KindTap {
+	if errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Kind != mesh.KindTap && letter.ErrorCode != action.CodeClash {
 		return nil
 	}
 	if err != nil {
@@ -39,6 +40,9 @@ func skipAtTap(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, by st
 	rec, revision, err := engine.Ledger.Record(ctx, to.Name, letter.ID)
 	if err != nil || rec == nil || rec.Status != mesh.RecordFailed || !rec.Exhausted || rec.Generation != letter.Generation {
 		return err
+	}
+	if to.Kind != mesh.KindTap && rec.StandsFor == "" { // its row stays exhausted
+		return nil
 	}
 	rec.Generation++ // so that a redelivery does not run the handler
 	rec.Status = mesh.RecordSkipped

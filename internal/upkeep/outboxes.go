@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
@@ -72,6 +73,9 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 		return ForgetOutbox(ctx, m, source, nil) // check again: a relay may have started in the meantime
 	}
 	if err := reports.MarkRetired(ctx, report); err != nil {
+		return 0, err
+	}
+	if err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Review(ctx, source, marks.Period{}); err != nil {
 		return 0, err
 	}
 	if err := stream.Purge(ctx, jetstream.WithPurgeSubject(m.Names.OutcomeSubject(source))); err != nil {

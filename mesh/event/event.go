@@ -99,6 +99,9 @@ type Event struct {
 	// data too. An event that was being numbered then may arrive again with a higher one.
 	Position int64     `json:",omitempty"`
 	LoggedAt time.Time `json:",omitzero"`
+	// Cause is set in a delivered event that a handler has written with an idempotency key. It is an opaque name of what
+	// that handler worked on, and stays the same if the handler writes the event again after a restore.
+	Cause string `json:",omitempty"`
 }
 
 // AnyType, as the type of a mesh.Route, matches each of the consumer's event types that has no handler of

@@ -36,12 +36,12 @@ func (e *Event) headerSize() int {
 	size := len("NATS/1.0\r\n\r\n") + line(len(nats.MsgIdHdr), len(e.msgIDForSize()))
 	(*cloudevent.Event)(e).Each(func(key, value string) {
 		switch key {
-		case cloudevent.HdrSequence, cloudevent.HdrPosition, cloudevent.HdrLoggedAt, cloudevent.HdrTraceState:
+		case cloudevent.HdrSequence, cloudevent.HdrPosition, cloudevent.HdrLoggedAt, cloudevent.HdrTraceState, cloudevent.HdrCause:
 		default:
 			size += line(len(key), len(value))
 		}
 	})
-	if e.TraceState != "" { // with the cause, which a relay before 0.3 sends
+	if e.TraceState != "" { // with the cause, which goes here or in a header of its own
 		size += line(len(cloudevent.HdrTraceState), len(e.TraceState))
 	}
 	if e.ID == "" {
@@ -159,6 +159,8 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 			if t, timeErr := time.Parse(time.RFC3339Nano, value); timeErr == nil {
 				e.LoggedAt = t
 			}
+		case cloudevent.HdrCause:
+			e.Cause = cloudevent.PercentDecode(value)
 		case cloudevent.HdrRepublished:
 			e.Republished = true
 		default:

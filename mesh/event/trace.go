@@ -53,6 +53,9 @@ func (e *Event) Trace(ctx context.Context) {
 	if handled := lineage.FromContext(ctx); cause.ID == "" && handled.ID != e.ID {
 		cause = handled
 	}
+	if e.IdempotencyKey == "" { // nothing could recognise its repeat
+		cause.Action = ""
+	}
 	e.TraceState = lineage.Join(cause, state)
 }
 

@@ -46,9 +46,11 @@ type Record struct {
 	Attempts       []Attempt `json:"attempts"`            // the latest 20 attempts
 	DecidedBy      string    `json:"decidedBy,omitempty"` // the operator who last replayed, skipped or marked the event
 	Reason         string    `json:"reason,omitempty"`
-	DecisionID     string    `json:"decisionId,omitempty"` // id of the operator's job or request, if any
-	Marked         bool      `json:"marked,omitempty"`     // an operator marked the event failed; no attempt did
-	Inbox          string    `json:"inbox,omitempty"`      // where outbox.FirstDelivery noted the success, if it did
+	DecisionID     string    `json:"decisionId,omitempty"`  // id of the operator's job or request, if any
+	Marked         bool      `json:"marked,omitempty"`      // an operator marked the event failed; no attempt did
+	Inbox          string    `json:"inbox,omitempty"`       // where outbox.FirstDelivery noted the success, if it did
+	ClashesWith    string    `json:"clashesWith,omitempty"` // the id of the lost event that has had this event's key
+	StandsFor      string    `json:"standsFor,omitempty"`   // the id of the dropped event of which this one is a copy
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`
 }

@@ -122,6 +122,9 @@ func Bridge(c Commands) mesh.Subscription {
 			if err := cmd.checkBridged(&e.Command); err != nil {
 				return mesh.Permanent(err)
 			}
+			if err := checkClash(ctx, c.Mesh, d.Source, &cmd, &e.Command); err != nil {
+				return err
+			}
 			warnOfReusedKey(c.Mesh.Logger(), &cmd)
 		}
 		if isInvalid(err) {

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/defaults"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -59,6 +60,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 		// again.
 		return nil
 	}
+	ctx = lineage.OnBehalfOf(ctx, row.ID) // after a restore, another message may move the flow on
 	a := ctx.Value(attemptKey{}).(*attempt)
 	m := message(d, row.Now, meshNow)
 	m.Failure = a.failure

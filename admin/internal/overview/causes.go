@@ -27,6 +27,7 @@ func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *sn
 	o.Causes = append(o.Causes, recurringCauses(snap.Recurring)...)
 	o.Causes = append(o.Causes, heldCauses(snap)...)
 	o.Causes = append(o.Causes, lostRowCauses(snap.LostRows)...)
+	o.Causes = append(o.Causes, rewindCauses(snap, facts)...)
 	topicCauses(o, snap)
 	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(ctx, mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
@@ -92,29 +93,6 @@ func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 			c.Count += int(h.Events)
 		}
 		causes = append(causes, c)
-	}
-	return causes
-}
-
-// lostRowCauses returns a cause for each subscription with dead letters whose rows are lost. Its code is that of
-// [overdueCauses].
-func lostRowCauses(letters []mesh.DeadLetter) (causes []client.Cause) {
-	bySubscription := map[string][]mesh.DeadLetter{}
-	for _, d := range letters {
-		bySubscription[d.Subscription] = append(bySubscription[d.Subscription], d)
-	}
-	atLeast := ""
-	if len(letters) == snapshot.MaxLostRows {
-		atLeast = "at least "
-	}
-	for _, name := range slices.Sorted(maps.Keys(bySubscription)) {
-		lost := bySubscription[name]
-		causes = append(causes, client.Cause{
-			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: "rows_lost", NeedsPerson: true, Subscription: name,
-			Since: lost[len(lost)-1].DiedAt.UTC(), Command: "dead ls --subscription " + name,
-			Text:   fmt.Sprintf("%s has %s%s without a row, as after a restore.", name, atLeast, quantity.Of(len(lost), "dead letter")),
-			Remedy: "Fix the cause and run jetmesh dead replay, or run jetmesh dead discard. With HoldOnFailure, the events that they held are lost.",
-		})
 	}
 	return causes
 }

@@ -174,6 +174,10 @@ func alertCause(c *client.Cause, condition string, process lasterror.Report, own
 		MeshWide: !IsOfOutbox(c) || slices.Contains(meshWide, condition), OfWebhooks: process.Role == lasterror.Webhook,
 		Type: cmp.Or(c.EventType, c.FlowName), Text: c.Text, Remedy: c.Remedy, Command: c.Command, Count: c.Count, Since: c.Since,
 	}
+	if condition == outboxRestored {
+		to.Subject = c.Source
+		to.Name = "outbox " + c.Source
+	}
 	consumer := c.Consumer
 	if c.FlowName != "" {
 		consumer = flowstate.Consumer(c.FlowName)

@@ -23,6 +23,7 @@ type healthFacts struct {
 	noRelay  bool // no outbox of the mesh has an active relay
 	oldest   subhealth.Oldest
 	losses   map[string][]*marks.Loss
+	rewinds  marks.Rewinds
 	unread   []string
 
 	queues       subhealth.Queues
@@ -52,7 +53,7 @@ func (c *Cache) readHealth(ctx context.Context, snap *Snapshot) {
 	if snap.Relay.LeaseHolder == "" || !snap.IsCurrent(PostgresServer) {
 		note("relays", storeOnSuccess(&h.noRelay)(subhealth.NoRelayRuns(ctx, m)))
 	}
-	note("restores", storeOnSuccess(&h.losses)(subhealth.ReadLosses(ctx, m)))
+	note("restores", cmp.Or(storeOnSuccess(&h.losses)(subhealth.ReadLosses(ctx, m)), storeOnSuccess(&h.rewinds)(subhealth.ReadRewinds(ctx, m))))
 	note("webhook queues", c.readQueues(ctx, snap))
 	if len(snap.Endpoints) > 0 {
 		note("owed replays", storeOnSuccess(&h.owedReplays)(owedreplay.Of(m).Stored(ctx)))
@@ -117,7 +118,7 @@ func (s *Snapshot) processErrors() (all []lasterror.Report) {
 func (s *Snapshot) HealthFacts(ctx context.Context, t *Tally) *subhealth.Facts {
 	h := &s.health
 	f := &subhealth.Facts{
-		Now: cmp.Or(h.natsTime, time.Now()), NoRelay: h.noRelay, Oldest: h.oldest, Losses: h.losses, Unread: slices.Clip(h.unread), Errors: s.processErrors(),
+		Now: cmp.Or(h.natsTime, time.Now()), NoRelay: h.noRelay, Oldest: h.oldest, Losses: h.losses, Rewinds: h.rewinds, Unread: slices.Clip(h.unread), Errors: s.processErrors(),
 		Failures: map[string]subhealth.Failures{},
 		Queues:   subhealth.Queues{Unserved: h.queues.Unserved, ByName: map[string]subhealth.Queue{}}, Endpoints: s.endpointStates(),
 		HideErrors: !access.ActorOf(ctx).May(access.ViewDoctor),

@@ -62,8 +62,18 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 		}
 		findings = append(findings, e.subscriptionFindings(&list[i], h)...)
 	}
-	return append(findings, fairFindings(list, facts)...), err
+	return slices.Concat(findings, fairFindings(list, facts), rewindFindings(facts)), err
 }}
+
+func rewindFindings(facts *subhealth.Facts) (findings []Finding) {
+	for _, o := range facts.RewoundOutboxes() {
+		f := ok("%s", o.Evidence()).fact("since", o.Since).fact("until", o.Until).level(Error, "%s", subhealth.RewoundRemedy)
+		f.Check = "outboxes.restored"
+		f.Subject = o.Source
+		findings = append(findings, f)
+	}
+	return findings
+}
 
 // findUnlistedProcesses adds to running the subscriptions whose durables are in use, although the roster lists no process
 // for them. Processes of release 0.1 do not register.

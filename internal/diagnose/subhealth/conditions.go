@@ -81,7 +81,9 @@ func (s *subject) isDisabled() bool {
 
 // waitsOnPurpose reports whether somebody has stopped the deliveries. An endpoint that jetmesh has disabled needs a
 // person anyway.
-func (s *subject) waitsOnPurpose() bool { return s.isDisabled() || !s.pausedUntil().IsZero() }
+func (s *subject) waitsOnPurpose() bool {
+	return s.isDisabled() || !s.pausedUntil().IsZero() || s.awaitsRepair()
+}
 
 func (s *subject) endpoints() {
 	for _, e := range s.Endpoints[s.sub.Name] {

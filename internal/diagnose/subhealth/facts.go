@@ -30,6 +30,7 @@ type Facts struct {
 	Endpoints   map[string][]Endpoint
 	Queues      Queues
 	Losses      map[string][]*marks.Loss
+	Rewinds     marks.Rewinds
 	Emptying    map[string]bool // by consumer: a rebuild waits for an operator to empty the read model
 
 	services       services

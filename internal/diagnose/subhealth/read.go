@@ -75,7 +75,9 @@ func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Fac
 		return err
 	})
 	read("restores", func() (err error) {
-		f.Losses, err = ReadLosses(ctx, m)
+		if f.Losses, err = ReadLosses(ctx, m); err == nil {
+			f.Rewinds, err = ReadRewinds(ctx, m)
+		}
 		return err
 	})
 	read("subscribers", func() error {

@@ -1,6 +1,7 @@
 package cloudevent
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -33,6 +34,8 @@ const (
 	HdrSequence    = "mesh-seq"
 	HdrPosition    = "mesh-position"
 	HdrLoggedAt    = "mesh-logged-at"
+	// HdrCause is set only beside an idempotency key.
+	HdrCause = "mesh-cause"
 	// HdrRepublished is set to "1" if an earlier message of the event may have been handled.
 	HdrRepublished = "mesh-republished"
 )
@@ -65,6 +68,7 @@ type Event struct {
 	Republished                       bool
 	Sequence, Position                int64
 	LoggedAt                          time.Time
+	Cause                             string
 }
 
 // Each calls fn for every header of e on the wire, in a fixed order.
@@ -102,8 +106,12 @@ func (e *Event) Each(fn func(key, value string)) {
 	if e.TraceParent != "" {
 		fn(HdrTraceParent, e.TraceParent)
 	}
-	if state := lineage.Without(e.TraceState); state != "" {
+	cause, state := lineage.Split(e.TraceState)
+	if state != "" {
 		fn(HdrTraceState, state)
+	}
+	if e.IdempotencyKey != "" {
+		attr(HdrCause, cmp.Or(cause.Lasting(), e.Cause))
 	}
 	if e.Sequence > 0 {
 		fn(HdrSequence, strconv.FormatInt(e.Sequence, 10))

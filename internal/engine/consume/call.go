@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
@@ -43,6 +46,9 @@ func (d *delivery) call(handlers context.Context) {
 	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == sibling.CodeCommittedEarly {
 		handlers = sibling.AfterEarlyCommit(handlers)
 	}
+	if d.overridesClash() {
+		handlers = sibling.DespiteNote(handlers)
+	}
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	running, cancel := context.WithCancelCause(handlers)
 	defer cancel(nil)
@@ -60,21 +66,35 @@ func (d *delivery) call(handlers context.Context) {
 	if d.r.sub.Batches == nil {
 		d.noteStart()
 	}
-	cause := lineage.Cause{ID: d.event.ID}
+	// A flow repeats a request in a new event, but under the same key.
+	cause := lineage.Cause{ID: d.event.ID, Action: cmp.Or(d.flowKey(), action.ID(&d.event))}
 	if d.r.sub.Tap {
 		cause.Tap = d.r.sub.Name
 	}
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(running, cause, d))))
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
-		return h(ctx, Call{
+		err := h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus, Log: &d.r.log,
 			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
 		})
+		if keys := d.repeat.Swap(nil); keys != nil && err == nil {
+			return d.checkRepeat(ctx, *keys)
+		}
+		return err
 	})
 	if d.failure == nil {
 		d.doubtSuccess(handlers)
 	}
+}
+
+// flowKey returns the key of a flow's request, unless it could not stand in a tracestate.
+func (d *delivery) flowKey() string {
+	key := d.event.Headers[sibling.FlowKeyHeader]
+	if len(key) > bounds.MaxConsumer || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '=' }) {
+		return ""
+	}
+	return key
 }
 
 // tooLarge returns a permanent failure if e is a stand-in for an event whose payload was too large to cross a leaf

@@ -41,12 +41,14 @@ type delivery struct {
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 
-	connection connection             // set while a transactional handler holds a database connection
-	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
-	committing atomic.Bool            // a transactional handler has succeeded, and its commit has begun
-	half       *gather.Half           // set once the event's batch was split
-	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack
-	spared     bool                   // the run began within RetryFor, so its failure does not exhaust the event
+	connection connection                 // set while a transactional handler holds a database connection
+	inbox      atomic.Pointer[string]     // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
+	committing atomic.Bool                // a transactional handler has succeeded, and its commit has begun
+	repeat     atomic.Pointer[[]string]   // see [sibling.Recall.NoteRepeat]
+	clash      atomic.Pointer[clashError] // set if that note is of another action
+	half       *gather.Half               // set once the event's batch was split
+	passedOver bool                       // no handler ran, so the aggregate's next event need not wait for the ack
+	spared     bool                       // the run began within RetryFor, so its failure does not exhaust the event
 	share      slotShare
 	counted    bool // in the prefetch; the slots' mutex guards it
 

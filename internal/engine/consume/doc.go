@@ -49,6 +49,7 @@
 //	fair*                                FairBy: a shorter prefetch, and the tenants' shares of the slots
 //	passover unhandled                   events that get no handler here
 //	repairs                              keeping order while a restored database is repaired; see also package markkeeper
+//	clash                                events whose key a lost event has had; see also package action
 //	queue                                attempts at the events of webhook queues
 //	meters collector* span               metrics and traces
 //	process shapes registrar             what a process tells the mesh about itself

@@ -50,7 +50,7 @@ type Pool struct {
 	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
 
 	keepers *markkeeper.Keepers // nil until Run
-	repairs atomic.Pointer[repairs]
+	rewinds rewindCache
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
@@ -93,7 +93,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	if pool.bus.Tuning.NoRestoreMarks {
 		marked = nil
 	}
-	pool.keepers = pool.newMarkKeepers(marked)
+	pool.makeMarkKeepers(marked)
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {

@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/markkeeper"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 )
@@ -18,7 +20,7 @@ func (pool *Pool) marks() marks.Store {
 	return marks.In(pool.registry.Checkpoints.Bucket, pool.bus.Now)
 }
 
-func (pool *Pool) newMarkKeepers(subs []*Subscription) *markkeeper.Keepers {
+func (pool *Pool) makeMarkKeepers(subs []*Subscription) {
 	var handlers []markkeeper.Handler
 	for _, s := range subs {
 		for route := range s.Routes {
@@ -27,13 +29,20 @@ func (pool *Pool) newMarkKeepers(subs []*Subscription) *markkeeper.Keepers {
 			})
 		}
 	}
-	return markkeeper.New(pool.bus, pool.marks(), handlers)
+	pool.keepers = markkeeper.New(pool.bus, pool.marks(), handlers, func(subscription string) { trySend(pool.notices[subscription], struct{}{}) })
+	for _, s := range subs {
+		pool.noteCanWait(s)
+	}
+}
+
+// noteCanWait tells the keepers whether a subscription waits after a loss. It then has no runner, so that it takes no
+// event from the processes on another database.
+func (pool *Pool) noteCanWait(s *Subscription) {
+	runsFlows := slices.ContainsFunc(s.Consumers(), func(c string) bool { return strings.HasPrefix(c, sibling.FlowConsumerPrefix) })
+	pool.keepers.SetCanWait(s.Name, pool.bus.Defaults.AwaitRepair && !s.Tap && (s.Ordered || runsFlows))
 }
 
 const repairPollInterval = 2 * time.Second
-
-// repairs has the repairs that operators have approved, by consumer.
-type repairs map[string]*marks.Loss
 
 // followRepairs reads the repairs until ctx ends, if the process has an owner with transactional handlers. An operator
 // can make any owner ordered. It reads them once before it returns, so that no such owner starts without them.
@@ -41,20 +50,7 @@ func (pool *Pool) followRepairs(ctx context.Context, subs []*Subscription, runni
 	if !slices.ContainsFunc(subs, func(s *Subscription) bool { return !s.Tap && len(s.Databases) > 0 }) {
 		return nil
 	}
-	read := func() error {
-		all, err := pool.marks().Losses(ctx)
-		if err != nil {
-			return err
-		}
-		approved := repairs{}
-		for _, l := range all.List {
-			if !l.Tap && !l.ApprovedAt.IsZero() {
-				approved[l.Consumer] = l
-			}
-		}
-		pool.repairs.Store(&approved)
-		return nil
-	}
+	read := func() error { return pool.keepers.ReadRepairs(ctx) }
 	if err := pool.retryUnreachable(ctx, "start", read); err != nil {
 		return err
 	}
@@ -68,27 +64,53 @@ func (pool *Pool) followRepairs(ctx context.Context, subs []*Subscription, runni
 	return nil
 }
 
-// repairPause is how long an event waits before it looks again whether its outbox has reopened its rows.
+// repairPause is how long an event waits before it looks at the repairs again.
 const repairPause = time.Second
 
-// yieldToRepair keeps an ordered subscription's newer events behind those that a repair sends again. It reports whether
-// the message needs no further work.
-func (d *delivery) yieldToRepair(ctx context.Context) bool {
-	approved := d.r.pool.repairs.Load()
-	if approved == nil || d.ordered == nil || d.r.sub.Tap || (*approved)[d.event.Consumer] == nil {
-		return false
+// A repairStep is what a repair, or the need for one, means for a message.
+type repairStep int
+
+const (
+	runNow    repairStep = iota
+	runLater             // lost events must come first
+	runResent            // the repair sends the event again, after the lost ones
+)
+
+func (d *delivery) repairStep() repairStep {
+	keepers := d.r.pool.keepers
+	repairs := keepers.Repairs()
+	if repairs.Stops(d.r.sub.Name) {
+		return runLater
 	}
-	part := (*approved)[d.event.Consumer].Asked(d.event.Source)
-	switch {
+	if d.event.Type == sibling.FlowTimerType && keepers.CanWait(d.r.sub.Name) && keepers.HoldsTimers(d.r.sub.database(&d.event)) {
+		return runLater // the relay has sent it before it knew of the repair
+	}
+	loss := repairs.Approved(d.event.Consumer)
+	if loss == nil || d.ordered == nil || d.r.sub.Tap {
+		return runNow
+	}
+	switch part := loss.Asked(d.event.Source); {
 	case part == nil:
-		return false
+		return runNow
 	case part.Reopened == nil:
-		d.finish(ctx, settlement{answer: nakAfter(repairPause)})
+		return runLater
 	case part.Reopened.Fence.Covers(d.meta.Sequence.Stream, d.meta.Timestamp) && !d.isRefill():
+		return runResent
+	}
+	return runNow
+}
+
+// yieldToRepair keeps newer events behind those that a repair sends again. It reports whether the message needs no further
+// work.
+func (d *delivery) yieldToRepair(ctx context.Context) bool {
+	switch d.repairStep() {
+	case runNow:
+		return false
+	case runLater:
+		d.finish(ctx, settlement{answer: nakAfter(repairPause)})
+	case runResent:
 		d.passedOver = true
 		d.finish(ctx, settlement{answer: message.Ack})
-	default:
-		return false
 	}
 	return true
 }
@@ -96,4 +118,22 @@ func (d *delivery) yieldToRepair(ctx context.Context) bool {
 // isRefill reports whether the message is a refill's, which no row would send again.
 func (d *delivery) isRefill() bool {
 	return wire.IsRefillByID(&d.event, d.msg.Headers().Get(nats.MsgIdHdr), d.r.sub.Name)
+}
+
+// ComparesMark implements [sibling.Recall].
+func (w *connectionWait) ComparesMark() bool {
+	return w.d.r.bus.Defaults.AwaitRepair && w.d.r.pool.keepers.CanWait(w.d.r.sub.Name)
+}
+
+// AwaitsRepair implements [sibling.Recall]. The repairs may have changed while the event waited for its connection. They
+// are asked last, because a doubt ends only once they are known.
+func (w *connectionWait) AwaitsRepair(ctx context.Context, s sibling.Session) bool {
+	d := w.d
+	return d.r.pool.keepers.Doubts(ctx, d.r.sub.database(&d.event), s) || d.repairStep() != runNow
+}
+
+// NoteEffect implements [sibling.Recall].
+func (w *connectionWait) NoteEffect(key string) {
+	d := w.d
+	d.r.pool.keepers.NoteEffect(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, key, time.Since(w.ended))
 }

@@ -106,6 +106,9 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 			return
 		case <-r.pool.notices[r.sub.Name]:
 		}
+		if r.pool.keepers.Repairs().Stops(r.sub.Name) {
+			return
+		}
 		a, err := r.registry.Assignment(ctx, r.sub.Name)
 		if err == nil && a.Command != "" {
 			err = r.registry.Report(ctx, r.sub.Name, registry.StopReport{Assignment: a.ID})
@@ -116,7 +119,7 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 	}
 }
 
-// awaitRunnable waits until the subscription can run: no operator's command is in progress, and it has a consumer. It
+// awaitRunnable waits until the subscription can run: no operator's command is in progress, no repair is due, and it has a consumer. It
 // returns a copy of declared with the settings from the server, or nil if ctx ends. It calls moved if all the
 // subscription's consumers were moved to another subscription.
 func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, moved func()) *Subscription {
@@ -127,6 +130,7 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, mov
 			return nil
 		}
 		pool.keepers.NoteConsumers(sub.Name, sub.Consumers())
+		pool.noteCanWait(sub)
 		again := seen == sub.assigned.ID
 		seen = sub.assigned.ID
 		switch command := sub.assigned.Command; {
@@ -134,6 +138,8 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, mov
 			log.Warn().Str("command", command).Msg("the subscription waits for an operator's command: if that was interrupted, run it again")
 		case command != "":
 			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
+		case len(sub.Consumers()) > 0 && pool.keepers.Repairs().Stops(sub.Name):
+			log.Warn().Msg("the subscription waits, because its database went back in time: run `jetmesh recover`")
 		case len(sub.Consumers()) > 0:
 			kept := sub.Consumers()
 			if lost := slices.DeleteFunc(declared.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {

@@ -207,6 +207,9 @@ func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.
 	}
 	if f != nil {
 		rec.FailingSince = d.failingSince(rec)
+		if clash := d.clash.Load(); clash != nil {
+			rec.ClashesWith = clash.earlier
+		}
 	}
 	ledger.Conclude(rec, attempt, f, d.r.sub.Backoff)
 	if f != nil && !f.Permanent && d.spared {
@@ -326,6 +329,7 @@ func (d *delivery) retryFromRow(ctx context.Context, rec *meshtype.Record) {
 // postpone delays the event without counting an attempt.
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	if f.Outage {
+		d.r.pool.keepers.ForgetSessions(d.r.sub.database(&d.event))
 		d.r.pool.failures.Note(invoke.Cause(f), d.r.sub.Name)
 		d.finish(ctx, settlement{answer: nakAfter(f.Delay)})
 		return

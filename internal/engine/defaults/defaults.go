@@ -28,13 +28,18 @@ type Values struct {
 	DeriveFlowIDs bool // a flow that a handler starts again has its former step keys
 	RunBridge     bool // command executors run the bridge and the sweeper
 	LogToSlog     bool
+
+	AwaitRepair    bool // ordered subscribers and flows wait after their database has lost work
+	ExhaustClashes bool // an event is exhausted, not dropped, if a lost event has had its key
 }
 
 // Newest is the release whose defaults the guide recommends.
-const Newest = "0.7"
+const Newest = "0.8"
 
-var releases = map[string]Values{
-	"0.7": {
+var releases = map[string]Values{"0.7": of07(), "0.8": of08()}
+
+func of07() Values {
+	return Values{
 		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys
 		Timeout:       30 * time.Second,
 		AwaitHandler:  10 * time.Minute,
@@ -45,7 +50,14 @@ var releases = map[string]Values{
 		DeriveFlowIDs: true,
 		RunBridge:     true,
 		LogToSlog:     true,
-	},
+	}
+}
+
+func of08() Values {
+	v := of07()
+	v.AwaitRepair = true
+	v.ExhaustClashes = true
+	return v
 }
 
 // Of checks the fields of a mesh.Defaults, and returns its values. They are zero after an error.
@@ -55,7 +67,7 @@ func Of(release, tenant string) (Values, error) {
 	}
 	v, known := releases[release]
 	if !known {
-		return Values{}, check.Errorf("defaults.release", `must be "0.7", not %.40q`, release)
+		return Values{}, check.Errorf("defaults.release", `must be "0.8" or "0.7", not %.40q`, release)
 	}
 	if tenant != "" && (travel.List{tenant}).Check() != nil {
 		return Values{}, check.Errorf("defaults.tenant", `must name a header that WithContextHeaders accepts, such as "tenant", not %.80q`, tenant)

@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync/atomic"
@@ -10,10 +11,18 @@ import (
 type Cause struct {
 	ID  string
 	Tap string // the handler's subscription if that is a tap; "" for the owner
+	// Action names the cause in a way that outlasts a restore, if its ID does not; see package action.
+	Action string
 }
+
+// Lasting returns the name under which messages carry the cause.
+func (c Cause) Lasting() string { return cmp.Or(c.Action, c.ID) }
 
 // memberPrefix starts the tracestate member of a cause. It is stored in rows, and other languages write it.
 const memberPrefix = "jetmesh="
+
+// actionMark begins the value of a second such member, which has the cause's Action. Releases before 0.8 drop it.
+const actionMark = "~"
 
 // handlerContext takes one allocation for each delivery, where context.WithValue takes two.
 type handlerContext struct {
@@ -37,12 +46,24 @@ func Handling(ctx context.Context, c Cause, handled Handled) context.Context {
 	return &handlerContext{Context: ctx, cause: c, handled: handled}
 }
 
+// OnBehalfOf returns a handler's context whose events name an action as their lasting cause.
+func OnBehalfOf(ctx context.Context, action string) context.Context {
+	return context.WithValue(ctx, actionKey{}, action)
+}
+
+type actionKey struct{}
+
 // FromContext returns the cause of events that are written with ctx. It is zero outside a handler.
 func FromContext(ctx context.Context) Cause {
-	if c, ok := ctx.Value(causeKey{}).(*handlerContext); ok {
-		return c.cause
+	c, ok := ctx.Value(causeKey{}).(*handlerContext)
+	if !ok {
+		return Cause{}
 	}
-	return Cause{}
+	cause := c.cause
+	if action, given := ctx.Value(actionKey{}).(string); given {
+		cause.Action = action
+	}
+	return cause
 }
 
 // Split separates a tracestate into its cause, which is zero if it has none, and its other members.
@@ -58,6 +79,8 @@ func Split(state string) (c Cause, rest string) {
 			others = append(others, member)
 		} else if c.ID == "" {
 			c.ID, c.Tap, _ = strings.Cut(value, ":")
+		} else if action, marked := strings.CutPrefix(value, actionMark); marked {
+			c.Action = action
 		}
 	}
 	return c, strings.TrimSpace(strings.Join(others, ","))
@@ -77,6 +100,9 @@ func Join(c Cause, rest string) string {
 	state := memberPrefix + c.ID
 	if c.Tap != "" {
 		state += ":" + c.Tap
+	}
+	if c.Action != "" {
+		state += "," + memberPrefix + actionMark + c.Action
 	}
 	if rest != "" {
 		state += "," + rest

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/bus"
@@ -22,6 +23,8 @@ const (
 	lastMarkTimeout = 2 * time.Second // of the raise at shutdown
 
 	warnAfterRefusals = 6 // about a minute, in which a deploy may still migrate
+
+	maxEffects = 100_000 // that a keeper remembers between two raises
 )
 
 // A Handler is one route of a subscription.
@@ -35,10 +38,16 @@ type Handler struct {
 // Keepers has a keeper for each database of a process.
 type Keepers struct {
 	bus        *bus.Bus
+	store      marks.Store
 	handlers   []Handler
 	all        []*keeper
 	byDatabase map[sibling.Database]*keeper // clients of the same database share a keeper
 	movedAway  sync.Map                     // has the readerKey of each consumer that another subscription owns now
+	canWait    sync.Map                     // has the name of each subscription that waits for a repair's approval
+
+	changed func(subscription string) // it has begun or ceased to wait
+	reading sync.Mutex                // keeps an older state from replacing a newer one
+	repairs atomic.Pointer[Repairs]
 }
 
 // A keeper keeps the mark of one database, for all subscriptions of the process.
@@ -46,12 +55,56 @@ type keeper struct {
 	keepers *Keepers
 	mark    marks.Keeper
 
-	mu    sync.Mutex
-	first map[workKey]uint64 // the lowest stream sequence that has succeeded since the last raise
+	wake   retry.Signal
+	timers marks.Progress // reading guards it
+
+	mu       sync.Mutex
+	unmarked unmarked
+	standing marks.Standing
+	sessions map[string]bool // the connections on which the mark was compared
+	doubts   int             // counts the comparisons on connections that have called for a sync
+	answered int             // how many of them a sync has answered
 
 	// Only sync uses these.
 	keyless  map[readerKey]bool // since the last raise, a handler has written an event without an idempotency key
 	refusals int                // failures for a missing function or grant
+}
+
+// unmarked is the work since the last raise.
+type unmarked struct {
+	first   map[workKey]uint64 // the lowest stream sequence that has succeeded
+	effects map[readerKey][]marks.Effect
+	count   int // of the effects, listed or not
+}
+
+func newUnmarked() unmarked {
+	return unmarked{first: map[workKey]uint64{}, effects: map[readerKey][]marks.Effect{}}
+}
+
+func (u *unmarked) noteSuccess(key workKey, seq uint64) {
+	if first, known := u.first[key]; !known || seq < first {
+		u.first[key] = seq
+	}
+}
+
+func (u *unmarked) noteEffect(reader readerKey, e marks.Effect) {
+	if u.count++; u.count <= maxEffects {
+		u.effects[reader] = append(u.effects[reader], e)
+	}
+}
+
+// add adds later work.
+func (u *unmarked) add(later unmarked) {
+	for key, seq := range later.first {
+		u.noteSuccess(key, seq)
+	}
+	count := u.count + later.count
+	for reader, effects := range later.effects {
+		for _, e := range effects {
+			u.noteEffect(reader, e)
+		}
+	}
+	u.count = count
 }
 
 // A readerKey identifies a [marks.Reader].
@@ -64,9 +117,11 @@ type workKey struct {
 }
 
 // New returns the keepers for all handlers of a process. A database that is a single connection gets no keeper, because
-// the handlers take turns on it, and it may be a test's transaction.
-func New(b *bus.Bus, store marks.Store, handlers []Handler) *Keepers {
-	ks := &Keepers{bus: b, handlers: handlers, byDatabase: map[sibling.Database]*keeper{}}
+// the handlers take turns on it, and it may be a test's transaction. changed is called when a subscription begins or ceases
+// to wait.
+func New(b *bus.Bus, store marks.Store, handlers []Handler, changed func(subscription string)) *Keepers {
+	ks := &Keepers{bus: b, store: store, handlers: handlers, byDatabase: map[sibling.Database]*keeper{}, changed: changed}
+	ks.repairs.Store(new(Repairs))
 	byIdentity := map[any]*keeper{}
 	for _, h := range handlers {
 		if h.DB == nil || h.DB.Shared() {
@@ -75,7 +130,8 @@ func New(b *bus.Bus, store marks.Store, handlers []Handler) *Keepers {
 		id := h.DB.Identity()
 		if byIdentity[id] == nil {
 			byIdentity[id] = &keeper{
-				keepers: ks, mark: marks.Keeper{Store: store, DB: h.DB}, first: map[workKey]uint64{}, keyless: map[readerKey]bool{},
+				keepers: ks, mark: marks.Keeper{Store: store, DB: h.DB, Process: marks.NewProcess(b.Instance)}, wake: retry.NewSignal(),
+				unmarked: newUnmarked(), sessions: map[string]bool{}, keyless: map[readerKey]bool{},
 			}
 			ks.all = append(ks.all, byIdentity[id])
 		}
@@ -105,7 +161,20 @@ func (ks *Keepers) NoteSuccess(db sibling.Database, subscription string, e *even
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.noteLocked(workKey{readerKey{subscription, e.Consumer}, e.Source}, seq)
+	k.unmarked.noteSuccess(workKey{readerKey{subscription, e.Consumer}, e.Source}, seq)
+}
+
+// NoteEffect records that a handler, which has run for some time, has committed a note under a key.
+func (ks *Keepers) NoteEffect(db sibling.Database, subscription string, e *event.Event, key string, ran time.Duration) {
+	k := ks.byDatabase[db]
+	if k == nil || e.Source == "" {
+		return
+	}
+	now := ks.bus.Now()
+	effect := marks.Effect{NoteKey: marks.NoteKey{Type: e.Type, Key: key}, Source: e.Source, Began: now.Add(-ran), Ended: now}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.unmarked.noteEffect(readerKey{subscription, e.Consumer}, effect)
 }
 
 // NoteConsumers records which consumers a subscription has now. The keepers stop reporting those that an operator has
@@ -124,16 +193,10 @@ func (ks *Keepers) NoteConsumers(subscription string, consumers []string) {
 	}
 }
 
-func (k *keeper) noteLocked(key workKey, seq uint64) {
-	if first, known := k.first[key]; !known || seq < first {
-		k.first[key] = seq
-	}
-}
-
 func (k *keeper) hasWork() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.first) > 0
+	return len(k.unmarked.first)+k.unmarked.count > 0
 }
 
 func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
@@ -143,17 +206,34 @@ func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
 	}
 	var comparedAt time.Time
 	for failures := 0; ctx.Err() == nil; {
-		if failures > 0 || k.hasWork() || time.Since(comparedAt) >= compareInterval {
+		if k.answerDoubts(ctx) {
+			comparedAt = time.Now()
+			failures = 0
+		} else if failures > 0 || k.hasWork() || time.Since(comparedAt) >= compareInterval {
 			comparedAt = time.Now()
 			failures++
 			if k.sync(ctx, markTimeout) {
 				failures = 0
 			}
 		}
-		retry.Sleep(ctx, retry.Delay(max(failures, 1), raiseInterval, compareInterval))
+		select {
+		case <-ctx.Done():
+		case <-k.wake:
+		case <-time.After(retry.Delay(max(failures, 1), raiseInterval, compareInterval)):
+		}
 	}
-	if k.hasWork() && k.keepers.bus.Conn.IsConnected() {
-		k.sync(context.WithoutCancel(ctx), lastMarkTimeout)
+	k.leave(context.WithoutCancel(ctx))
+}
+
+// leave marks the last work. If that fails, the process stays among those that a change of server may concern.
+func (k *keeper) leave(ctx context.Context) {
+	if !k.keepers.bus.Conn.IsConnected() || k.hasWork() && !k.sync(ctx, lastMarkTimeout) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastMarkTimeout)
+	defer cancel()
+	if err := k.mark.Leave(ctx); err != nil {
+		k.logFailure(err)
 	}
 }
 
@@ -162,22 +242,21 @@ func (k *keeper) sync(ctx context.Context, timeout time.Duration) (ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	k.mu.Lock()
-	first := k.first
-	k.first = map[workKey]uint64{}
+	work := k.unmarked
+	k.unmarked = newUnmarked()
 	k.mu.Unlock()
 
-	found, err := k.mark.Sync(ctx, k.describe(first))
+	found, err := k.mark.Sync(ctx, k.describe(work))
 	k.logLosses(found)
 	if err == nil {
 		clear(k.keyless)
-		return true
+		return k.publishStanding(ctx)
 	}
 	k.logFailure(err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for key, seq := range first {
-		k.noteLocked(key, seq)
-	}
+	work.add(k.unmarked)
+	k.unmarked = work
 	return false
 }
 
@@ -197,7 +276,7 @@ func (k *keeper) logFailure(err error) {
 }
 
 // describe lists the readers that run on the database, with their work.
-func (k *keeper) describe(first map[workKey]uint64) (work []marks.Work) {
+func (k *keeper) describe(u unmarked) (work []marks.Work) {
 	readers := map[readerKey]*marks.Work{}
 	usesDatabase := map[readerKey]bool{}
 	for _, h := range k.keepers.handlers {
@@ -213,11 +292,14 @@ func (k *keeper) describe(first map[workKey]uint64) (work []marks.Work) {
 			k.keyless[key] = h.DB.TakeWroteKeyless() || k.keyless[key]
 		}
 	}
-	for key, seq := range first {
+	for key, seq := range u.first {
 		readers[key.reader].First[key.source] = seq
 	}
 	for key, w := range readers {
 		w.Keyless = k.keyless[key]
+		w.Effects = u.effects[key]
+		w.Unlisted = u.count > maxEffects
+		w.CanWait = k.keepers.CanWait(key.subscription)
 		_, moved := k.keepers.movedAway.Load(key)
 		if usesDatabase[key] && !moved {
 			work = append(work, *w)

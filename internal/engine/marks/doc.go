@@ -7,8 +7,17 @@
 // Postgres. So a lower counter in Postgres proves a restore, and the mark that survived dates it. The process stores a
 // [Loss] for each consumer before it raises the counter again.
 //
-// An equal counter on another server leaves the last seconds in doubt. That raises no alarm, but a repair covers it.
-// The events of the database's own outbox need no repair, since their rows went back too.
+// The counter cannot prove the loss of the last seconds. So a process remembers each [Effect] until the next raise, and
+// looks for their notes when it finds another server. A missing note proves a loss too. A process that has died cannot
+// look, and then the [Change] of server raises an alarm as a doubt.
+//
+// The events of the database's own outbox need no repair, since their rows went back too. But those that it had sent
+// have vanished, and their keys may be used again. Its relay stores that period as a [Rewind].
+//
+// # Waiting
+//
+// With the defaults of 0.8, ordered subscribers and flows wait for the approval of a repair. A raise that catches up
+// with a higher copy notes that in the database. Only the processes that find this note wait, so a clone stops no others.
 //
 // # Repairing
 //
@@ -23,6 +32,6 @@
 //
 // # Copies
 //
-// A dump keeps the mark's id, and takes the copy in NATS over. If its original goes on working, the original takes a new
-// id. A loss found in a copy raises no alarm until the subscription runs there.
+// A dump or a base backup keeps the mark's id, and takes the copy in NATS over. If its original goes on working, the original
+// takes a new id. A loss found in a copy raises no alarm until the subscription runs there.
 package marks

@@ -58,6 +58,7 @@ type Loss struct {
 	Keyless     bool             `json:"keyless,omitempty"`     // its handler wrote events without a key
 	FormerNames []string         `json:"formerNames,omitempty"` // the database may have its notes under these names
 	Interrupts  bool             `json:"interrupts,omitempty"`  // it came during a repair, whose events may still be on their way
+	Waits       bool             `json:"waits,omitempty"`       // a process has stopped the reader until the approval
 
 	ApprovedAt time.Time `json:"approvedAt,omitzero"`
 	EndedAt    time.Time `json:"endedAt,omitzero"`
@@ -131,7 +132,7 @@ func (l *Loss) Proven() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(l.Parts)), func(p *Part) bool { return p.Proven })
 }
 
-// Alarming reports whether operators are told of the loss. They are not told of a mere doubt, nor of its repair.
+// Alarming reports whether operators are told of the loss. They are not told of a doubt's repair.
 func (l *Loss) Alarming() bool { return l.Proven() && l.Returned && l.Missing() }
 
 // Outstanding counts what an approved repair has yet to do: the events that wait, and the relays that have not answered.
@@ -292,6 +293,7 @@ func (l *Loss) include(earlier *Loss) {
 	l.Unmarked = l.Unmarked || earlier.Unmarked
 	l.Keyless = l.Keyless || earlier.Keyless
 	l.Returned = l.Returned || earlier.Returned
+	l.Waits = earlier.Waits && earlier.Database == l.Database
 	l.Interrupts = earlier.Interrupts || !earlier.ApprovedAt.IsZero()
 	l.FormerNames = slices.Concat(l.FormerNames, earlier.FormerNames)
 	for source, p := range earlier.Parts {
@@ -320,7 +322,11 @@ func (all *Losses) noteWork(database string, work []Work) {
 		}
 		l.Returned = true
 		for source, first := range w.First {
-			if p := l.Parts[source]; p != nil && p.Proven && (p.Reopened == nil && p.Missing() || p.Reopened != nil && first <= p.Reopened.Fence.Seq) {
+			p := l.Parts[source]
+			if p == nil || !p.Proven || !w.hasEffectAfter(source, l.Until) {
+				continue
+			}
+			if p.Reopened == nil && p.Missing() || p.Reopened != nil && first <= p.Reopened.Fence.Seq {
 				p.Overtaken = true
 			}
 		}
@@ -333,7 +339,11 @@ func (all *Losses) Settle(now time.Time) {
 		for source, p := range l.Parts {
 			p.Refilled = p.Refilled || slices.ContainsFunc(all.Refills, func(r Refill) bool { return r.covers(l, source) })
 		}
-		if l.Missing() {
+	}
+	unapproved := all.unapproved()
+	for _, l := range all.List {
+		l.Waits = l.Waits && l.ApprovedAt.IsZero() && unapproved[l.Database] > 0
+		if l.Missing() || l.Waits {
 			l.EndedAt = time.Time{}
 		} else if l.EndedAt.IsZero() {
 			l.EndedAt = now

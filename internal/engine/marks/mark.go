@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 )
@@ -37,6 +39,9 @@ type row struct {
 	Home, Here string    // the database's identity at the last raise, and now
 	Timeline   string
 	Sources    []string // of the database's own outbox
+
+	RaisedOn, Server string // the server's start time at the last raise, and now
+	Lost             int64  // the highest counter that the database was found to lack
 }
 
 // A mark is the copy in NATS.
@@ -48,6 +53,10 @@ type mark struct {
 	Timeline string             `json:"timeline"`
 	Readers  map[string]*reader `json:"readers,omitempty"`
 	Doubt    *Period            `json:"doubt,omitempty"`
+
+	// A process of 0.7 drops these two when it raises the mark.
+	Server    string               `json:"server,omitempty"`
+	Processes map[string]time.Time `json:"processes,omitempty"` // those that may have unmarked work, with their last raise
 }
 
 // A Reader is a subscription with one of its consumers.
@@ -67,6 +76,11 @@ func (r *Reader) Key() string {
 	return r.Consumer
 }
 
+// IsFlow reports whether the reader is the runner of a flow.
+func (r *Reader) IsFlow() bool {
+	return !r.Tap && strings.HasPrefix(r.Consumer, sibling.FlowConsumerPrefix)
+}
+
 // A reader's numbers are the counters of the raises that followed what they stand for.
 type reader struct {
 	Reader
@@ -81,15 +95,21 @@ type Work struct {
 	Reader
 	First   map[string]uint64 // by source id: the lowest stream sequence that has succeeded
 	Keyless bool
+
+	Effects  []Effect // in the order of their commits
+	Unlisted bool     // there were more effects than a process remembers
+	CanWait  bool     // the process stops the reader until a loss is repaired
 }
 
 // A Keeper compares and raises the mark of one database. Only one goroutine may use it.
 type Keeper struct {
-	Store Store
-	DB    Database
+	Store   Store
+	DB      Database
+	Process string // from [NewProcess]; "" for an operator's command
 
 	id       string
 	raisedAt time.Time
+	standing Standing
 }
 
 // A comparison is a database's mark beside its copy.
@@ -129,7 +149,7 @@ func (k *Keeper) compare(ctx context.Context) (c comparison, err error) {
 func (c *comparison) chooseID() {
 	moved := c.row.Home != c.row.Here
 	fromTemplate := moved && c.row.At.IsZero()
-	c.replaced = !moved && c.copy.Counter > 0 && c.copy.Home != c.row.Here && c.row.Counter <= c.copy.Counter
+	c.replaced = !moved && c.copy.Counter > 0 && (c.copy.Home != c.row.Here && c.row.Counter <= c.copy.Counter || c.hasPhysicalClone())
 	c.nextID = c.row.ID
 	if c.row.ID == "" || fromTemplate || c.replaced {
 		c.nextID = uuid.NewString()
@@ -137,6 +157,11 @@ func (c *comparison) chooseID() {
 	if fromTemplate {
 		c.copy = mark{}
 	}
+}
+
+// hasPhysicalClone reports whether another server has raised the mark while this one has kept running.
+func (c *comparison) hasPhysicalClone() bool {
+	return c.wentBack() && c.row.RaisedOn == c.row.Server && c.copy.Server != "" && c.copy.Server != c.row.Server
 }
 
 func (c *comparison) wentBack() bool { return c.row.Counter < c.copy.Counter }
@@ -180,9 +205,11 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 			Reader: r.Reader, Period: p, Database: c.database(), OwnSources: c.row.Sources, Counter: c.copy.Counter, Parts: map[string]*Part{},
 			Unmarked: c.wentBack() && c.row.At.Before(c.copy.Began.Add(-time.Millisecond)), Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
 		}
+		// A flow's own timer may have sent an undo to another database.
+		flowMoved := r.IsFlow() && slices.ContainsFunc(slices.Collect(maps.Values(r.Worked)), func(counter int64) bool { return counter > survived })
 		for source, counter := range r.Worked {
-			if r.Tap || !slices.Contains(c.row.Sources, source) {
-				l.Parts[source] = &Part{Proven: counter > survived}
+			if c.needsRepair(&r.Reader, source) {
+				l.Parts[source] = &Part{Proven: counter > survived || flowMoved}
 			}
 		}
 		for name, counter := range r.Renamed {
@@ -195,6 +222,11 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 		}
 	}
 	return list
+}
+
+// needsRepair is false for the events of the database's own outbox, whose rows went back too.
+func (c *comparison) needsRepair(r *Reader, source string) bool {
+	return r.Tap || !slices.Contains(c.row.Sources, source)
 }
 
 var errReadOnly = errors.New("the database is read-only: connect to the primary")
@@ -210,25 +242,45 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		return nil, errReadOnly
 	}
 	now := k.Store.now().UTC()
+	moved := k.standing.differsFrom(&c)
+	var missing missingWork
+	if moved {
+		if missing, err = k.findMissing(ctx, &c, work); err != nil {
+			return nil, err
+		}
+	}
 	if c.wentBack() {
 		if !c.replaced { // the process cannot tell on which side of the restore its last work was
 			c.copy.add(work, c.copy.Counter, now)
 		}
-		found = c.losses(c.period(now), c.row.Counter)
+		found = c.losses(c.period(now).Including(missing.period()), c.row.Counter)
+	} else if len(missing.work) > 0 {
+		if found, err = k.lossesOfMissing(ctx, &c, missing, now); err != nil {
+			return nil, err
+		}
 	}
+	standing := c.standing()
 	_, err = k.Store.Change(ctx, func(all *Losses) {
 		all.Follow(c.predecessor(), c.database())
 		all.Add(found)
+		all.prove(c.database(), missing)
 		all.noteWork(c.database(), work)
+		all.noteWaits(standing, work)
 	})
+	if err == nil && (moved || c.changedServer()) {
+		err = k.noteChangeOfServer(ctx, &c, work, now)
+	}
 	if err != nil {
 		return found, err
 	}
 	worked := slices.ContainsFunc(work, func(w Work) bool { return len(w.First) > 0 })
 	if worked || c.wentBack() || c.changedServer() || c.copy.Counter == 0 || now.Sub(k.raisedAt) >= restingInterval {
-		err = k.raise(ctx, &c, work, now)
+		if err := k.raise(ctx, &c, work, now); err != nil {
+			return found, err
+		}
 	}
-	return found, err
+	k.standing = standing
+	return found, nil
 }
 
 func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time.Time) error {
@@ -254,7 +306,9 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 			m.At = now
 			m.Home = c.row.Here
 			m.Timeline = c.row.Timeline
+			m.Server = c.row.Server
 		}
+		m.noteProcess(k.Process, now)
 		m.add(work, counter, now)
 		return true
 	})

@@ -61,7 +61,14 @@ func (k *Keeper) EndDoubt(ctx context.Context, decided *Period) error {
 		m.Doubt = nil
 		return ends
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return k.Store.changeRewinds(ctx, func(all *Rewinds) {
+		if c := all.Changes[k.id]; c != nil && decided.Covers(c.Period) {
+			c.Unchecked = nil
+		}
+	})
 }
 
 // Accept forgets the database's losses and doubts. It adds nothing to the losses, so it also works when they are too large.

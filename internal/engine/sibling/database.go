@@ -59,8 +59,12 @@ type Connection interface {
 // not send this header.
 const InboxHeader = "Mesh-Inbox"
 
-// FlowKeyHeader marks the requests, undos and answers of flows.
-const FlowKeyHeader = "flow-key"
+// The engine knows this much of flows.
+const (
+	FlowKeyHeader      = "flow-key" // marks their requests, undos and answers
+	FlowConsumerPrefix = "flow-"    // begins the consumer of a runner
+	FlowTimerType      = "flow.timer"
+)
 
 // NoInbox is the value of [InboxHeader] for handlers that use neither outbox.Once nor outbox.FirstDelivery.
 const NoInbox = "none"
@@ -68,8 +72,8 @@ const NoInbox = "none"
 // ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called")
 
-// A Recall checks again what allowed an attempt, once the attempt has waited for its inbox note. It also hears when
-// only the commit is left.
+// A Recall checks again what allowed an attempt, once the attempt has waited for its inbox note. It also hears how the
+// attempt goes on.
 type Recall interface {
 	// AwaitRate waits until the subscription's rate allows the handler to start.
 	AwaitRate(context.Context)
@@ -77,6 +81,29 @@ type Recall interface {
 	IsWithdrawn(context.Context) bool
 	// NoteCommitting records that the handler has succeeded, so that a slow commit is not taken for its hang.
 	NoteCommitting()
+	// NoteEffect records that the handler has committed, with a note under this key.
+	NoteEffect(key string)
+	// NoteRepeat records that the handler was not called, because the event's key has a note. keys are those that the
+	// note may have, the most particular first.
+	NoteRepeat(keys []string)
+	// ComparesMark reports whether the attempt must call AwaitsRepair.
+	ComparesMark() bool
+	// AwaitsRepair reports whether the handler must not run, because its database may have gone back in time.
+	AwaitsRepair(context.Context, Session) bool
+}
+
+// A Session is the connection on which a handler is about to run.
+type Session interface {
+	// ID differs for a new connection. It is "" if the driver hides the connection.
+	ID() string
+	// QueryRow is [Database.QueryRow] in the handler's transaction. An error leaves that transaction usable.
+	QueryRow(ctx context.Context, statement string, args []any, dest ...any) error
+}
+
+// RecallOf returns the [Recall] of ctx, or nil.
+func RecallOf(ctx context.Context) Recall {
+	r, _ := ctx.Value(recallKey{}).(Recall)
+	return r
 }
 
 type recallKey struct{}
@@ -118,6 +145,16 @@ func AfterEarlyCommit(ctx context.Context) context.Context {
 
 // FollowsEarlyCommit reports whether ctx comes from [AfterEarlyCommit].
 func FollowsEarlyCommit(ctx context.Context) bool { return ctx.Value(committedEarlyKey{}) != nil }
+
+type despiteNoteKey struct{}
+
+// DespiteNote marks the context of an event that an operator wants to run although its key has a note.
+func DespiteNote(ctx context.Context) context.Context {
+	return context.WithValue(ctx, despiteNoteKey{}, true)
+}
+
+// RunsDespiteNote reports whether ctx comes from [DespiteNote].
+func RunsDespiteNote(ctx context.Context) bool { return ctx.Value(despiteNoteKey{}) != nil }
 
 type ownTransactionKey struct{}
 

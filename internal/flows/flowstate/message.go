@@ -17,7 +17,7 @@ const (
 	TypeUndone  = "flow.undone"
 	// TypeUndoRefused differs from TypeRefused, because a late refusal of the request has the same key.
 	TypeUndoRefused = "flow.undo-refused"
-	TypeTimer       = "flow.timer"
+	TypeTimer       = sibling.FlowTimerType
 	TypeKept        = "flow.kept"     // an awaited event that came before its flow; without headers, a request to look for some
 	TypeSkipped     = "flow.skipped"  // an operator has skipped a reply or an awaited event
 	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
@@ -51,7 +51,7 @@ func IncludesOwnTypes(types []string) bool {
 }
 
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
-func Consumer(definition string) string { return "flow-" + definition }
+func Consumer(definition string) string { return sibling.FlowConsumerPrefix + definition }
 
 // FirstDroppedSlot is the lowest slot of table flow_dropped that this release counts in. A count in a lower slot shows
 // that a handler has dropped events without keeping them for [KeepEvents].

@@ -50,6 +50,7 @@ const (
 	SubscriberIndex = string(Topics) + "index"
 	IdleSubscribers = string(Topics) + "idle"
 	FairQueues      = string(Topics) + "fair"
-	Losses          = string(Topics) + "losses" // of restored databases, with their repairs
-	LastErrors      = string(Topics) + "errors" // of failing processes; relays can write no key without this prefix
+	Losses          = string(Topics) + "losses"  // of restored databases, with their repairs
+	Rewinds         = string(Topics) + "rewinds" // the periods that outboxes have lost, and doubtful changes of server
+	LastErrors      = string(Topics) + "errors"  // of failing processes; relays can write no key without this prefix
 )

@@ -14,7 +14,6 @@ import (
 
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/tenant"
@@ -51,12 +50,16 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			}
 			return undoIfFailed(ctx, conn, b, fn(ctx, tx, events))
 		})
+		inserted := eventsOf(unnoted)
 		for i, d := range b {
-			isOfEvent := func(n Note) bool { return n.Event == &b[i].Event }
-			if !splittable || errors.Is(err, errWithdrawn) {
+			switch e := &b[i].Event; {
+			case !splittable || errors.Is(err, errWithdrawn):
 				d.Fail(err)
-			} else if err == nil && sibling.FollowsEarlyCommit(d.Context()) && !slices.ContainsFunc(unnoted, isOfEvent) {
+			case err != nil:
+			case sibling.FollowsEarlyCommit(d.Context()) && !inserted[e]:
 				d.Fail(errStillNoted)
+			default:
+				noteOf(d.Context(), db.Schema, d.Subscription, e).report(d.Context(), inserted[e])
 			}
 		}
 		return err
@@ -69,26 +72,33 @@ func notesOf[T any](schema store.Schema, b mesh.Batch[T]) []Note {
 	type keyed struct {
 		key   string
 		index int
+		note  Note
 	}
 	actions := make([]keyed, len(b))
 	for i := range b {
-		actions[i] = keyed{strings.Join([]string{b[i].Type, Key(&b[i].Event), b[i].AggregateType, b[i].AggregateID, tenant.Of(b[i].Headers)}, "\x00"), i}
+		n := noteOf(b[i].Context(), schema, b[i].Subscription, &b[i].Event)
+		actions[i] = keyed{strings.Join([]string{b[i].Type, n.key(), b[i].AggregateType, b[i].AggregateID, tenant.Of(b[i].Headers)}, "\x00"), i, n}
 	}
 	slices.SortFunc(actions, func(a, b keyed) int { return cmp.Or(strings.Compare(a.key, b.key), a.index-b.index) })
 	actions = slices.CompactFunc(actions, func(a, b keyed) bool { return a.key == b.key })
 	notes := make([]Note, len(actions))
 	for i, a := range actions {
-		notes[i] = Note{schema, b[a.index].Subscription, &b[a.index].Event}
+		notes[i] = a.note
 	}
 	return notes
 }
 
+func eventsOf(notes []Note) map[*mesh.Event]bool {
+	events := make(map[*mesh.Event]bool, len(notes))
+	for _, n := range notes {
+		events[n.Event] = true
+	}
+	return events
+}
+
 // withNotes returns the events of b to which the notes point, sorted by aggregate and then in b's order.
 func withNotes[T any](b mesh.Batch[T], notes []Note) mesh.Batch[T] {
-	noted := make(map[*mesh.Event]bool, len(notes))
-	for _, n := range notes {
-		noted[n.Event] = true
-	}
+	noted := eventsOf(notes)
 	order := make([]int, 0, len(notes))
 	for i := range b {
 		if noted[&b[i].Event] {
@@ -168,6 +178,9 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			}
 			var run readmodel.Run
 			if len(fresh) > 0 {
+				if err := db.checkMark(ctx, t); err != nil {
+					return err
+				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {
 					return err
 				}
@@ -207,25 +220,27 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 
 // The arrays are passed as text, which every driver can send.
 const insertNotes = `with noted as (
-	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate)
-	select $1, $2, n.event_type, n.key, n.id, n.aggregate
-	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[], $6::text::bigint[]) with ordinality as n (event_type, key, id, aggregate, place)
+	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate, digest)
+	select $1, $2, n.event_type, n.key, n.id, n.aggregate, nullif(n.digest, '')::bigint
+	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[], $6::text::bigint[], $7::text::text[])
+		with ordinality as n (event_type, key, id, aggregate, digest, place)
 	where (select ` + commitsDurably + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
-select (select count(*) from noted), ` + xidSQL + `, ` + identity.FingerprintSQL
+select (select count(*) from noted), ` + insertionSQL
 
 // insertTogether inserts the notes, which share a subscription and a consumer, with one statement.
 func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (fresh []Note, inbox string, err error) {
 	first := notes[0]
 	args := []any{
 		first.Subscription, first.Event.Consumer,
-		arrayText(notes, func(e *mesh.Event) string { return e.Type }),
-		arrayText(notes, Key),
-		arrayText(notes, func(e *mesh.Event) string { return e.ID }),
-		arrayText(notes, Aggregate),
+		arrayText(notes, func(n Note) string { return n.Event.Type }),
+		arrayText(notes, Note.key),
+		arrayText(notes, func(n Note) string { return n.Event.ID }),
+		arrayText(notes, func(n Note) string { return Aggregate(n.Event) }),
+		arrayText(notes, Note.digest),
 	}
 	var inserted int
-	var xid, fingerprint string
-	if err := anydriver.QueryRow(ctx, t.AnyDriver(), first.Schema.SQL(insertNotes), args, &inserted, &xid, &fingerprint); err != nil {
+	var in Insertion
+	if err := anydriver.QueryRow(ctx, t.AnyDriver(), first.Schema.SQL(insertNotes), args, &inserted, &in.xid, &in.fingerprint, &in.backend); err != nil {
 		return nil, "", err
 	}
 	if inserted > 0 && inserted < len(notes) {
@@ -234,8 +249,8 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 	if inserted == 0 {
 		return insertEach(ctx, t, notes) // other aggregates may have taken the keys
 	}
-	t.Noted(xid)
-	inbox, err = first.inboxName(ctx, t.AnyDriver(), fingerprint)
+	t.Noted(in)
+	inbox, err = first.inboxName(ctx, t.AnyDriver(), in.fingerprint)
 	return notes[:inserted], inbox, err
 }
 
@@ -254,11 +269,11 @@ func insertEach[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (f
 
 var arrayEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
-// arrayText returns one field of the notes' events as the text of a Postgres array.
-func arrayText(notes []Note, field func(*mesh.Event) string) string {
+// arrayText returns one field of the notes as the text of a Postgres array.
+func arrayText(notes []Note, field func(Note) string) string {
 	elements := make([]string, len(notes))
 	for i, n := range notes {
-		elements[i] = arrayEscaper.Replace(field(n.Event))
+		elements[i] = arrayEscaper.Replace(field(n))
 	}
 	return `{"` + strings.Join(elements, `","`) + `"}`
 }

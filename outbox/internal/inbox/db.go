@@ -25,7 +25,9 @@ type Transaction[Tx any] interface {
 	// Insert is [Note.InsertPgx] or [Note.InsertSQL].
 	Insert(ctx context.Context, n Note) (first bool, inbox string, err error)
 	// Noted gives the transaction its id, after another statement than Insert has inserted notes.
-	Noted(xid string)
+	Noted(Insertion)
+	// Session is [sibling.Session.ID]. It is known once a note is inserted.
+	Session() string
 	// AnyDriver returns the transaction for a statement that does not depend on the driver.
 	AnyDriver() anydriver.Conn
 	// Run calls fn and commits, or rolls back if fn fails or panics. If a statement had failed and fn returns nil, the
@@ -105,7 +107,7 @@ func Handler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[T
 	}
 	return func(ctx context.Context, d mesh.Delivery[T]) error {
 		db.noteIfSuperseded(&d.Event, d.Note)
-		return db.once(ctx, Note{db.Schema, d.Subscription, &d.Event}, d.Note, func(tx Tx) error { return fn(ctx, tx, d) })
+		return db.once(ctx, noteOf(ctx, db.Schema, d.Subscription, &d.Event), d.Note, func(tx Tx) error { return fn(ctx, tx, d) })
 	}
 }
 
@@ -132,6 +134,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 				if sibling.IsWithdrawn(ctx) {
 					return errWithdrawn
 				}
+				if err := db.checkMark(ctx, t); err != nil {
+					return err
+				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {
 					return err
 				}
@@ -152,6 +157,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		case known && sibling.FollowsEarlyCommit(ctx):
 			return errStillNoted
 		case err == nil && !call.ended, known: // an earlier run has committed, whatever becomes of this transaction
+			n.report(ctx, !known)
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == pgerrcode.SerializationFailure:
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.

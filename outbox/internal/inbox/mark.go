@@ -1,11 +1,17 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // QueryRow implements sibling.Database.
@@ -20,6 +26,53 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 		return err
 	}
 	return t.Run(ctx, func(Tx) error { return anydriver.QueryRow(ctx, t.AnyDriver(), db.Schema.SQL(statement), args, dest...) })
+}
+
+// errAwaitsRepair hands an event back, as in an outage.
+var errAwaitsRepair = mesh.Postpone(outagePostponement, fmt.Errorf("%w: it may have gone back in time", sibling.ErrOutage))
+
+// checkMark returns an error if the handler must wait for a repair. The transaction has inserted its notes.
+func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx]) error {
+	attempt := sibling.RecallOf(ctx)
+	if attempt == nil || !attempt.ComparesMark() {
+		return nil
+	}
+	s := &session{attempt: ctx, id: t.Session(), tx: t.AnyDriver(), schema: db.Schema}
+	if attempt.AwaitsRepair(ctx, s) {
+		return errAwaitsRepair
+	}
+	return s.broken
+}
+
+// A session implements [sibling.Session].
+type session struct {
+	attempt context.Context // a statement's own deadline would close the connection
+	id      string
+	tx      anydriver.Conn
+	schema  store.Schema
+	broken  error
+}
+
+func (s *session) ID() string { return s.id }
+
+func (s *session) QueryRow(_ context.Context, statement string, args []any, dest ...any) (failure error) {
+	failure, s.broken = tryQuery(s.attempt, s.tx, s.schema.SQL(statement), args, dest...)
+	return cmp.Or(failure, s.broken)
+}
+
+// SessionOf is [Transaction.Session] for pgx. conn is nil if a wrapper hides it.
+func SessionOf(conn *pgx.Conn) string {
+	if conn == nil {
+		return ""
+	}
+	const key = "jetmesh.session"
+	data := conn.PgConn().CustomData()
+	id, known := data[key].(string)
+	if !known {
+		id = uuid.NewString()
+		data[key] = id
+	}
+	return id
 }
 
 // NoteKeyless records that the transactional handler that got ctx, if any, writes an event with neither a key nor an id.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/compat"
+	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
@@ -24,6 +27,13 @@ type Note struct {
 	Schema       store.Schema
 	Subscription string
 	Event        *mesh.Event
+
+	byID bool // the event runs despite its key's note, so its own note has its id
+}
+
+// noteOf returns the note of the event whose handler got ctx.
+func noteOf(ctx context.Context, schema store.Schema, subscription string, e *mesh.Event) Note {
+	return Note{Schema: schema, Subscription: subscription, Event: e, byID: e.IdempotencyKey != "" && sibling.RunsDespiteNote(ctx)}
 }
 
 // Key returns the idempotency key, or else the event's id prefixed with "#", which no key contains. The prefix is
@@ -53,15 +63,43 @@ func Aggregate(e *mesh.Event) string {
 // taken; see the trigger second_note.
 func Keys(e *mesh.Event) []string { return []string{Key(e), Key(e) + "#" + Aggregate(e)} }
 
+func (n Note) key() string {
+	if n.byID {
+		return "#" + n.Event.ID
+	}
+	return Key(n.Event)
+}
+
 func (n Note) keysToTry() []string {
-	if compat.SharedKey.Old() {
-		return []string{Key(n.Event)}
+	if n.byID || compat.SharedKey.Old() {
+		return []string{n.key()}
 	}
 	return Keys(n.Event)
 }
 
+// digest is "" for a note that no other event can have.
+func (n Note) digest() string {
+	if n.byID || n.Event.IdempotencyKey == "" {
+		return ""
+	}
+	return strconv.FormatInt(int64(action.DigestOf(n.Event)), 10)
+}
+
 func (n Note) args(key string) []any {
-	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event)}
+	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event), n.digest()}
+}
+
+// report tells the attempt that got ctx whether its success has inserted the note, or has found one.
+func (n Note) report(ctx context.Context, inserted bool) {
+	switch attempt := sibling.RecallOf(ctx); {
+	case attempt == nil:
+	case inserted:
+		attempt.NoteEffect(n.key())
+	case n.Event.IdempotencyKey != "" && !n.byID:
+		keys := append(n.keysToTry(), "#"+n.Event.ID)
+		slices.Reverse(keys)
+		attempt.NoteRepeat(keys)
+	}
 }
 
 const (
@@ -69,7 +107,8 @@ const (
 	commitsDurably = `(` + readcommitted.DurableCommitSQL + `) is distinct from ''`
 	// insertNote blocks while another open transaction has recorded the same action.
 	insertNote = `
-insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate) select $1, $2, $3, $4, $5::uuid, $6::text::bigint where ` + commitsDurably + `
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate, digest)
+select $1, $2, $3, $4, $5::uuid, $6::text::bigint, nullif($7::text, '')::bigint where ` + commitsDurably + `
 on conflict do nothing`
 	selectHome = `select {{schema}}.home(), current_database()::text`
 )
@@ -102,30 +141,41 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 	return first, inbox, nil
 }
 
-// xidSQL is the id of the transaction that has inserted the rows of noted, or empty if there are none.
-const xidSQL = `coalesce((select xid::text from noted limit 1), '')`
+// An Insertion is what Postgres answers to an insert of notes, for a driver that keeps no data with its connections.
+type Insertion struct {
+	xid         string // the transaction's id; "" if no note was new
+	fingerprint string
+	backend     string // its process id
+}
+
+// insertionSQL has the columns of an [Insertion] of the rows of noted.
+const insertionSQL = `coalesce((select xid::text from noted limit 1), ''), ` + identity.FingerprintSQL + `, pg_backend_pid()::text`
 
 const insertNoteAndFingerprint = `with noted as (` + insertNote + ` returning pg_current_xact_id() as xid)
-select ` + xidSQL + `, ` + identity.FingerprintSQL
+select ` + insertionSQL
 
 // homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.
 var homes sync.Map
 
 // InsertSQL is [Note.InsertPgx] for database/sql. It returns the id of tx if the note is new, and otherwise "".
 func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (xid, inbox string, err error) {
-	var fingerprint string
+	in, inbox, err := n.insertSQL(ctx, tx)
+	return in.xid, inbox, err
+}
+
+func (n Note) insertSQL(ctx context.Context, tx anydriver.SQL) (in Insertion, inbox string, err error) {
 	for _, key := range n.keysToTry() {
-		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(key), &xid, &fingerprint); err != nil {
-			return "", "", err
+		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(key), &in.xid, &in.fingerprint, &in.backend); err != nil {
+			return Insertion{}, "", err
 		}
-		if xid != "" {
+		if in.xid != "" {
 			break
 		}
 	}
-	if inbox, err = n.inboxName(ctx, tx, fingerprint); err != nil {
-		return "", "", err
+	if inbox, err = n.inboxName(ctx, tx, in.fingerprint); err != nil {
+		return Insertion{}, "", err
 	}
-	return xid, inbox, nil
+	return in, inbox, nil
 }
 
 // inboxName returns the name of the inbox in the database that has the fingerprint.
@@ -150,17 +200,23 @@ var names sync.Map
 // askHome returns the database's identity, or "" if Postgres refuses to tell. It uses a savepoint, so that a user who
 // may not call the function can still handle events. lasting is false after any other failure, such as a timeout.
 func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, lasting bool, err error) {
-	if _, err := tx.Exec(ctx, `savepoint jetmesh_home`); err != nil {
-		return "", false, err
-	}
-	end := `release savepoint jetmesh_home`
 	var database string
-	failure := anydriver.QueryRow(ctx, tx, n.Schema.SQL(selectHome), nil, &home, &database)
-	if failure != nil {
-		end = `rollback to savepoint jetmesh_home`
-	} else {
+	failure, err := tryQuery(ctx, tx, n.Schema.SQL(selectHome), nil, &home, &database)
+	if failure == nil {
 		names.Store(identity.InboxName(n.Schema, home), database+"."+string(n.Schema))
 	}
-	_, err = tx.Exec(ctx, end)
 	return home, failure == nil || store.SQLState(failure) == pgerrcode.InsufficientPrivilege, err
+}
+
+// tryQuery scans a statement's row within a savepoint. After a failure the transaction is usable, unless broken is set too.
+func tryQuery(ctx context.Context, tx anydriver.Conn, statement string, args []any, dest ...any) (failure, broken error) {
+	if _, err := tx.Exec(ctx, `savepoint jetmesh_home`); err != nil {
+		return err, err
+	}
+	end := `release savepoint jetmesh_home`
+	if failure = anydriver.QueryRow(ctx, tx, statement, args, dest...); failure != nil {
+		end = `rollback to savepoint jetmesh_home`
+	}
+	_, broken = tx.Exec(ctx, end)
+	return failure, broken
 }

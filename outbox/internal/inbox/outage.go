@@ -134,7 +134,7 @@ func (db *DB[Tx]) Exec(ctx context.Context, statement string, args ...any) error
 
 // Check implements [sibling.Database].
 func (db *DB[Tx]) Check(ctx context.Context) error {
-	if err := db.Exec(ctx, `insert into {{schema}}.inbox (aggregate) select 0 where false`); err != nil {
+	if err := db.Exec(ctx, `insert into {{schema}}.inbox (digest) select 0 where false`); err != nil {
 		return db.Explain(err)
 	}
 	return nil

@@ -90,7 +90,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		return again(wire.ResentAfterAttemptID(it.event.ID, it.streamSeq, it.event.LastAttempt))
 	case sameEvent:
 		p.s.stats.duplicateOwn.Add(1)
-		again, err := p.recovery.recheckDuplicate(ctx, it)
+		again, err := p.recovery.recheckDuplicate(ctx, it, raw.Time)
 		if err != nil {
 			return err
 		}

@@ -70,6 +70,7 @@ type Relay struct {
 	subscriptions  subscriptions         // the latest listing of the mesh's durables, for metrics
 	mode           modeChooser           // the publish mode and its measurements, kept across sessions
 	formerLease    *lease                // of the last session; it knows a later renewal than the checkpoint
+	checkedLease   *lease                // of the last session that has compared the database with the checkpoint
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 	sawOriginal    bool  // this Run has found a database that is no copy, so a copy is no longer fatal

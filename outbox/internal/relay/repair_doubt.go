@@ -60,7 +60,7 @@ func (r *recovery) assess(ctx context.Context, earlier dbCheckpoint, owners []me
 func (r *recovery) compareLeases(earlier dbCheckpoint) (safeUntil time.Time, lost bool) {
 	l := r.lease
 	here := l.position.Load()
-	if r.isReloaded(earlier) || earlier.Home != l.home || here.Timeline == earlier.Database.Timeline || !l.continues(earlier) {
+	if r.isReloaded(earlier) || r.lacksOwnRenewal() || earlier.Home != l.home || here.Timeline == earlier.Database.Timeline || !l.continues(earlier) {
 		return time.Time{}, true // on the same timeline, hasAllWrites has found the database behind
 	}
 	own := r.formerLease

@@ -127,7 +127,13 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 			r.checkpoint.highest = max(r.checkpoint.highest, upTo)
 		}
 	}()
-	if outcomes == nil || r.hasAllWrites(earlier) {
+	whole := outcomes == nil
+	if !whole {
+		if whole, err = r.isWhole(ctx, earlier); err != nil {
+			return err
+		}
+	}
+	if whole {
 		r.lease.noDataLoss.Store(true)
 		return r.topics.log.SkipLostPositions(ctx, false) // a restore can look like a restart
 	}
@@ -149,6 +155,9 @@ func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *j
 	}
 	d, err := r.assess(ctx, earlier, owners, delivered)
 	if err != nil {
+		return err
+	}
+	if err := r.publishRewind(ctx, &d, earlier); err != nil {
 		return err
 	}
 	if err := r.recheckCommands(ctx, &d, outcomes); err != nil {

@@ -324,13 +324,35 @@ func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
 	return err
 }
 
-// recheckDuplicate calls deliverAgain for a pending row whose message turned out to be in the stream already.
-func (r *recovery) recheckDuplicate(ctx context.Context, it *item) (again bool, err error) {
+// recheckDuplicate calls deliverAgain for a pending row whose message turned out to be in the stream since a time.
+func (r *recovery) recheckDuplicate(ctx context.Context, it *item, stored time.Time) (again bool, err error) {
 	e := &it.event
 	if it.streamSeq > r.checkpoint.Unsure[e.Consumer] {
-		return false, nil
+		if missed, err := r.mayHaveMissedOutcome(ctx, it, stored); !missed {
+			return false, err
+		}
 	}
 	pending := generation.Suspect{Generation: e.Generation, Status: store.StatusPending}
 	n, err := r.deliverAgain(ctx, []suspectRow{{Suspect: pending, seq: it.seq, id: e.ID, consumer: e.Consumer, streamSeq: int64(it.streamSeq)}})
 	return n > 0, err
+}
+
+// mayHaveMissedOutcome reports whether a row was made again after its message was delivered. A restore does that to recurring
+// events and copies, whose ids stay the same. The outcome may have come while there was no row.
+func (r *recovery) mayHaveMissedOutcome(ctx context.Context, it *item, stored time.Time) (bool, error) {
+	owner := r.routes.subscription(it.event.Consumer)
+	if owner == "" || stored.IsZero() {
+		return false, nil
+	}
+	const isNewer = `select exists (select from {{schema}}.outbox where id = $1 and created_at > now() - $2::float8 * interval '1 s')`
+	var remade bool
+	err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(isNewer), it.event.ID, (r.m.Now().Sub(stored) - clockskew.Processes).Seconds()).Scan(&remade)
+	if err != nil || !remade {
+		return false, err
+	}
+	info, err := meshaccess.Engine(r.m).Registry.DurableInfo(ctx, wire.DurableName(r.m.Names, mesh.KindOwner, owner))
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return false, nil
+	}
+	return err == nil && info.Delivered.Stream >= it.streamSeq, err
 }

@@ -29,6 +29,7 @@ type sentMessages struct {
 	recorded   bool      // the database has every commit that led to a message, and has recorded the latest message
 	until      time.Time // if recorded, the outbox has sent nothing later
 	missing    []string  // ids of sent events whose row is missing
+	lastLost   time.Time // when the latest of them was sent
 	unsearched []string  // consumers whose unacked messages may belong to further missing rows
 }
 
@@ -197,6 +198,7 @@ func (r *recovery) compareRows(ctx context.Context, messages []sentMessage, sent
 		sent.recorded = false
 		if streamSeqs[i] == noRow { // a row that is merely behind proves no loss: a refill changes no row
 			sent.missing = append(sent.missing, m.id)
+			sent.lastLost = latest(sent.lastLost, m.at)
 		}
 	}
 	return false, nil

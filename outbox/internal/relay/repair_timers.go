@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/private/meshaccess"
@@ -14,32 +13,15 @@ import (
 // A restore brings back the scheduled events that a lost effect had cancelled, such as the reminder of an order that was
 // paid. So while the relay's own database is being repaired, its due events wait.
 
-// maxRepairStandstill is how long they wait for a repair that makes no progress.
-const maxRepairStandstill = 15 * time.Minute
-
 // A scheduleHold decides whether due events wait. Only loadRepairs changes it.
 type scheduleHold struct {
-	held    atomic.Bool
-	left    int // the repair's work at the latest look
-	read    int // the rows that its scans had read then
-	movedAt time.Time
+	held     atomic.Bool
+	progress marks.Progress
 }
 
 func (s *session) updateScheduleHold(all marks.Losses) {
-	left, read := 0, 0
-	for _, l := range all.List {
-		if l.HoldsScheduleOf(s.owns) {
-			left += l.Outstanding()
-			read += l.RowsRead()
-		}
-	}
 	h := &s.scheduleHold
-	if left != h.left || read != h.read {
-		h.read = read
-		h.left = left
-		h.movedAt = time.Now()
-	}
-	holds := left > 0 && time.Since(h.movedAt) < maxRepairStandstill
+	left, holds := h.progress.HoldsTimers(all, func(l *marks.Loss) bool { return l.HoldsScheduleOf(s.owns) })
 	switch was := h.held.Swap(holds); {
 	case holds && !was:
 		s.log.Info().Msg("scheduled events wait for the repair of this database")

@@ -67,7 +67,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		return err
 	}
 	defer l.release()
-	defer func() { r.formerLease = l }()
+	defer r.remember(l)
 	s := &session{Relay: r, lease: l, applied: &appliedOutcomes{asked: make(chan time.Time, 1)}, stopping: func() bool { return ctx.Err() != nil }}
 	s.wakeSchedule = retry.NewSignal()
 	if s.wake, err = s.newWaker(ctx); err != nil {

@@ -148,9 +148,9 @@ func (l *lease) renew(ctx context.Context) error {
 		batch := readcommitted.NewBareBatch()
 		batch.Queue(l.relay.cfg.Schema.SQL(`
 			update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms', lease_holder = $5
-			where (select `+readcommitted.Overrides+`) is not null and lease_epoch = $1 and `+l.sql.follows+` and not `+identity.UnadoptedSQL+`
+			where (select `+readcommitted.Overrides+`) is not null and lease_epoch = $1 and `+l.isKeptSQL()+`
 			returning date_part('epoch', clock_timestamp() - now()), lease_until, `+l.sql.columns),
-			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder(),
+			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder(), since.Lease,
 		).QueryRow(func(row pgx.Row) error { return row.Scan(&statementSeconds, &here.Lease, &here.Timeline, &here.WAL) })
 		return l.relay.db.Send(ctx, batch)
 	})
@@ -166,6 +166,19 @@ func (l *lease) renew(ctx context.Context) error {
 	l.position.Store(here)
 	l.relay.clock.observe(l.epoch, here.Lease.Add(-l.relay.tuning.Lease), asked, time.Now())
 	return nil
+}
+
+// isKeptSQL is the condition that the database still has the last renewal: its position $3 and $4, and its end $6.
+func (l *lease) isKeptSQL() string {
+	return l.sql.follows + ` and (lease_until >= $6) is not false and not ` + identity.UnadoptedSQL
+}
+
+// remember keeps the lease of a session that has ended, as evidence for the next one.
+func (r *Relay) remember(l *lease) {
+	r.formerLease = l
+	if !l.unchecked() {
+		r.checkedLease = l
+	}
 }
 
 // unchecked reports whether the session has neither ruled out a loss nor seen NATS store its checkpoint.
@@ -198,8 +211,8 @@ func (l *lease) release() {
 	since := l.position.Load()
 	_, err := l.relay.db.Exec(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_holder = case when $2 then lease_holder end, lease_until = $5, relay_asleep = false
-		where lease_epoch = $1 and `+l.sql.follows+` and not `+identity.UnadoptedSQL),
-		l.epoch, l.inherited && unchecked, since.Timeline, since.WAL, before)
+		where lease_epoch = $1 and `+l.isKeptSQL()),
+		l.epoch, l.inherited && unchecked, since.Timeline, since.WAL, before, since.Lease)
 	if err != nil {
 		l.relay.log.Debug().Err(err).Msg("cannot release the relay's lease; it will expire")
 	}

@@ -42,6 +42,7 @@ begin
     end;
     return (
         select json_build_object('id', m.id, 'counter', m.counter, 'at', m.raised_at, 'home', m.home, 'here', {{schema}}.home(), 'timeline', timeline,
+            'raisedOn', m.server, 'server', extract(epoch from pg_postmaster_start_time())::text, 'lost', m.lost,
             'sources', (select former_sources || source_id from {{schema}}.meta))
         from (select) one left join (select * from {{schema}}.mark order by counter desc, id limit 1) m on true);
 end $$;
@@ -62,9 +63,27 @@ begin
     if old_id is null then
         insert into {{schema}}.mark (id, home) select new_id, '' where not exists (select from {{schema}}.mark);
     end if;
-    update {{schema}}.mark set id = new_id, counter = greatest(counter, known) + 1, raised_at = mesh_time, home = {{schema}}.home()
+    update {{schema}}.mark set id = new_id, counter = greatest(counter, known) + 1, raised_at = mesh_time, home = {{schema}}.home(),
+        server = extract(epoch from pg_postmaster_start_time())::text,
+        lost = case when new_id <> id then null when known > seen then greatest(lost, known) else lost end
     where id = coalesce(old_id, new_id) and counter >= seen returning counter into raised;
     return raised;
 end $$;
 
-grant execute on function {{schema}}.read_mark(), {{schema}}.raise_mark(uuid, uuid, bigint, bigint, timestamptz) to public;
+-- It looks up a list of notes, each an object with a type and a key. The result has null for a note that does not exist.
+-- Only a user who may handle events may call it.
+create function {{schema}}.read_notes(subscription text, consumer text, wanted json) returns json
+language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+    if not has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user::text), '{{schema}}.inbox', 'insert') then
+        raise insufficient_privilege using message = 'permission denied for table inbox';
+    end if;
+    return (
+        select coalesce(json_agg((
+            select json_build_object('eventId', i.event_id, 'age', extract(epoch from now() - i.handled_at), 'digest', i.digest) from {{schema}}.inbox i
+            where (i.subscription, i.consumer, i.event_type, i.key) = (read_notes.subscription, read_notes.consumer, w.note ->> 'type', w.note ->> 'key')
+        ) order by w.place), '[]')
+        from json_array_elements(wanted) with ordinality w (note, place));
+end $$;
+
+grant execute on function {{schema}}.read_notes(text, text, json), {{schema}}.read_mark(), {{schema}}.raise_mark(uuid, uuid, bigint, bigint, timestamptz) to public;

@@ -133,6 +133,8 @@ create table {{schema}}.inbox (
     -- A digest of the event's aggregate. It is null in the notes of 0.4, which stand for every aggregate.
     -- Its lower half is of the tenant, or 0, which stands for every tenant.
     aggregate    bigint,
+    -- Of the event's outbox, cause and payload, to tell a repeat from another use of its key. Null without a key, and before 0.8.
+    digest       bigint,
     primary key (subscription, consumer, event_type, key)
 );
 create index inbox_handled_at on {{schema}}.inbox (handled_at);
@@ -142,7 +144,9 @@ create table {{schema}}.mark (
     id        uuid primary key, -- names the copy in NATS
     counter   bigint not null default 0,
     raised_at timestamptz,      -- by the mesh's clock; the database has the effects from before this time
-    home      text not null     -- home() at that time
+    home      text not null,    -- home() at that time
+    server    text,             -- when the server of that time had started
+    lost      bigint            -- the highest counter that this database was found to lack
 ) with (fillfactor = 20);
 
 -- The outcome of a saga is decided by the first conditional update of this row: in the business transaction (committed), or by

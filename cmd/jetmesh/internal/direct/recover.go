@@ -46,6 +46,7 @@ type recoverResult struct {
 	Store          storeState            `json:"natsStore,omitzero"`
 	Subscribers    []recovery.Subscriber `json:"subscribers"`
 	Vanished       recovery.Vanished     `json:"vanished"`
+	Clashes        []recovery.Clash      `json:"clashes,omitempty"`
 	Warnings       []string              `json:"warnings,omitempty"`
 
 	MoreMayHaveVanished bool `json:"moreMayHaveVanished,omitempty"` // NATS has trimmed some of the messages, or went back too
@@ -58,14 +59,16 @@ func newRecover(s *settings.Settings) *cobra.Command {
 		Long: `Put the mesh right after a restored database or a lost NATS store.
 
 Run it with the URL of the restored database, as the schema's owner, and that of NATS, as admin.
-Run it before the database's services start, so that ordered subscribers keep their order. It
-prints what it found, asks, and then does what is needed:
+Run it after a failover too. With the defaults of 0.8, ordered subscribers and flows wait for it.
+Otherwise run it before the database's services start, so that they keep their order. It prints
+what it found, asks, and then does what is needed:
 
   - It adopts a restored dump.
   - It has the relays of the other outboxes send the events again whose effects the database's
     transactional handlers have lost. They go on if this command is interrupted.
   - It lists the events that this database had sent, and no longer has.
   - It names those who get such an event twice when a handler writes it again.
+  - It lists the new events that a subscriber has not handled, because a lost one had their key.
   - It tells the database's flows of the undos that they had sent, and have forgotten.
   - It creates lost streams, and restores tokens, notification rules and webhook endpoints.
 
@@ -126,7 +129,7 @@ func (c *recoverCall) run(ctx context.Context) error {
 			return err
 		}
 	case !c.dryRun:
-		if err := recovery.NoteVanished(ctx, c.op, c.result.Vanished); err != nil {
+		if err := c.noteVanished(ctx); err != nil {
 			return err
 		}
 	}
@@ -136,6 +139,12 @@ func (c *recoverCall) run(ctx context.Context) error {
 			c.result.Vanished, err = recovery.FindVanished(ctx, c.op, c.plan.WentBackTo)
 		}
 		if err != nil {
+			return err
+		}
+	}
+	if len(c.result.Store.MissingStreams) == 0 {
+		var err error
+		if c.result.Clashes, err = recovery.FindClashes(ctx, c.op); err != nil {
 			return err
 		}
 	}
@@ -190,7 +199,7 @@ func (c *recoverCall) repair(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := recovery.NoteVanished(ctx, c.op, c.result.Vanished); err != nil { // an adoption removes the evidence
+	if err := c.noteVanished(ctx); err != nil { // an adoption removes the evidence
 		return err
 	}
 	if err := c.adopt(ctx); err != nil {
@@ -218,6 +227,13 @@ func (c *recoverCall) repair(ctx context.Context) error {
 		c.report, err = recovery.Start(ctx, c.op, c.opts)
 		return err
 	})
+}
+
+func (c *recoverCall) noteVanished(ctx context.Context) error {
+	if len(c.result.Store.MissingStreams) > 0 { // nothing was searched
+		return nil
+	}
+	return recovery.NoteVanished(ctx, c.op, c.result.Vanished)
 }
 
 func (c *recoverCall) auditEntry(action string) client.AuditEntry {
@@ -253,7 +269,7 @@ func (c *recoverCall) awaitRepair(ctx context.Context) (err error) {
 			movedAt = time.Now()
 			pulledAt = movedAt
 		}
-		if !c.report.Reopened() || isPulled(c.report) {
+		if !c.report.Reopened() || isPulled(c.report) || c.hasWaited() {
 			pulledAt = time.Now()
 		}
 		if time.Since(movedAt) >= c.patience || time.Since(pulledAt) >= unservedPatience {
@@ -273,6 +289,11 @@ func isPulled(r recovery.Report) bool {
 	return slices.ContainsFunc(r.Subscribers, func(s recovery.Subscriber) bool { return s.Waiting > 0 && s.Pulled })
 }
 
+// hasWaited reports whether a subscriber's processes have waited for the approval. They need seconds to start again.
+func (c *recoverCall) hasWaited() bool {
+	return slices.ContainsFunc(c.plan.Subscribers, func(s recovery.Subscriber) bool { return s.Waits })
+}
+
 // giveUp accepts the database's losses, declines the owed replays, or both.
 func (c *recoverCall) giveUp(ctx context.Context) error {
 	if !c.accept {
@@ -282,7 +303,7 @@ func (c *recoverCall) giveUp(ctx context.Context) error {
 		c.result.Store = storeState{}
 	}
 	losses, replays := len(c.report.Subscribers), len(c.result.Store.OwedReplays)
-	accepts := losses > 0 || !c.report.WentBackTo.IsZero()
+	accepts := losses > 0 || !c.report.WentBackTo.IsZero() || c.report.Alarms
 	if losses+replays > 0 && !c.yes {
 		c.printFindings(c.cmd.ErrOrStderr())
 		if err := confirm(c.cmd, "What is missing stays missing, and no alarm tells of it. Go on?"); err != nil {
@@ -322,7 +343,7 @@ func (c *recoverCall) finish() error {
 	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored)+len(r.Store.OwedReplays) == 0
 	r.MoreMayHaveVanished = r.Vanished.Trimmed || r.Vanished.HasSent && !c.opts.Since.IsZero()
 	sentOnce := r.Vanished.Count+len(r.Vanished.GetTwice) == 0 && !r.MoreMayHaveVanished
-	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && sentOnce
+	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && sentOnce && len(r.Clashes) == 0
 	if c.s.Admin.Output == "json" {
 		if err := settings.PrintJSON(c.cmd.OutOrStdout(), r); err != nil {
 			return err
@@ -335,6 +356,8 @@ func (c *recoverCall) finish() error {
 		return nil
 	case c.report.Repairing():
 		return operate.Partial("the repair has not ended yet")
+	case len(r.Clashes) > 0:
+		return operate.Partial("clashes of keys wait for your decision")
 	}
 	return operate.Partial("not everything can be repaired")
 }

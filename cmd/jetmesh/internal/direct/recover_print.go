@@ -12,8 +12,11 @@ import (
 	"jetmesh/internal/text/quantity"
 )
 
-// maxPrintedVanished bounds the vanished events in the text. The JSON has more.
-const maxPrintedVanished = 20
+// These bound the lists in the text. The JSON has more.
+const (
+	maxPrintedVanished = 20
+	maxPrintedClashes  = 10
+)
 
 // say prints a paragraph, wrapped on a terminal.
 func say(w io.Writer, format string, args ...any) {
@@ -35,7 +38,11 @@ func (c *recoverCall) printPlan(w io.Writer) {
 		c.printPlannedResends(w)
 	}
 	if n := c.result.Vanished.ForgottenUndos(); n > 0 {
-		say(w, "This database's flows have forgotten %s that they had sent. They will be told, and will end as undone.", quantity.Grouped(n, "undo"))
+		say(w, "This database's flows have forgotten %s that they had sent. They will be told, and the open ones will end as undone.", quantity.Grouped(n, "undo"))
+	}
+	if n := c.result.Vanished.DoneDespiteUndo(); n > 0 {
+		say(w, "It is too late for %s that ended as done, although a step was undone. They stay done, and will be flagged: "+
+			"see `jetmesh sagas flows --state flagged`.", quantity.Grouped(n, "flow"))
 	}
 	if !c.dryRun { // a dry run prints these with its result
 		c.printNotRepaired(w)
@@ -52,14 +59,20 @@ func (c *recoverCall) printPlannedResends(w io.Writer) {
 	}
 	say(w, "The relays will send these subscribers their events again. The inbox drops those whose effect has survived.")
 	t := operate.NewTable(w, "SUBSCRIBER", "STATE", "FROM", "UNTIL", "OUTBOXES")
-	var ordered []string
+	var ordered, waiting []string
 	for _, s := range c.report.Subscribers {
 		if s.Ordered {
 			ordered = append(ordered, s.Subscription)
 		}
+		if s.Waits {
+			waiting = append(waiting, s.Subscription)
+		}
 		t.Row(nameOf(s), s.State, operate.Time(s.Since), operate.Time(s.Until), strings.Join(s.Outboxes, ", "))
 	}
 	_ = t.Flush()
+	if len(waiting) > 0 {
+		say(w, "These handle no events until you approve the repair, or give --accept: %s.", listOf(waiting))
+	}
 	if len(ordered) > 0 {
 		say(w, "Ordered subscribers get no events from an outbox while its relay reads all their rows: %s. The others keep getting new events.", listOf(ordered))
 	}
@@ -150,6 +163,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 	}
 	c.printNotRepaired(w)
 	c.printVanished(w)
+	c.printClashes(w)
 	c.printRepeats(w)
 	c.printFlows(w)
 	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
@@ -200,7 +214,7 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		say(w, "Those that its handlers wrote come back with the repair. Deal with the others after that.")
 	}
 	if v.WrittenAgain > 0 {
-		say(w, "Newer events have the keys of %s. That is right if a handler has written them again. With -o json, it lists them. "+
+		say(w, "Newer events repeat %s: they have the same key, and the same cause or payload. With -o json, it lists them. "+
 			"A transactional subscriber drops these repeats, unless its --inbox-retention is shorter than the backup's age.",
 			quantity.Grouped(v.WrittenAgain, "lost message"))
 	}
@@ -213,8 +227,47 @@ func (c *recoverCall) printVanished(w io.Writer) {
 	if v.HasSent && (v.Count > 0 || !c.plan.WentBackTo.IsZero()) {
 		say(w, "Lost events that were not sent yet, such as scheduled and held ones, cannot be listed.")
 	}
-	if v.Count > 0 || c.result.MoreMayHaveVanished {
-		say(w, "Before services write, advance your sequences past the lost ids. Otherwise a key is used again, and other databases drop its new event as a repeat.")
+	if v.KeysReused > 0 {
+		say(w, "New events have taken the keys of %s, with other payloads. A transactional handler reports each as a clash, "+
+			"unless a process of 0.7 has handled either event. With -o json, keyReusedBy names them.", quantity.Grouped(v.KeysReused, "lost message"))
+	}
+	if len(v.MayDropNew) > 0 {
+		say(w, "These get the new events too, and lose them if they drop repeats by their key: %s.", listOf(v.MayDropNew))
+	}
+	if v.Count > v.KeysReused || c.result.MoreMayHaveVanished {
+		say(w, "Advance your sequences past the lost ids at once. Otherwise a new row gets a lost row's id, and its event clashes with the lost one.")
+	}
+}
+
+// printClashes lists each new event beside the lost one, with the commands that decide it.
+func (c *recoverCall) printClashes(w io.Writer) {
+	clashes := c.result.Clashes
+	if len(clashes) == 0 {
+		return
+	}
+	say(w, "Lost events have had the keys of %s. Their subscribers have handled the lost event, and not the new one:", quantity.Grouped(len(clashes), "new event"))
+	for _, clash := range clashes[:min(len(clashes), maxPrintedClashes)] {
+		say(w, "- %s: %s of %s/%s, key %s", clash.Subscription, clash.Type, clash.AggregateType, clash.AggregateID, clash.Key)
+		ids := "  new " + clash.EventID
+		if clash.DeadLetter > 0 {
+			ids += fmt.Sprintf(" (dead letter %d)", clash.DeadLetter)
+		}
+		if clash.LostEventID != "" {
+			ids += "\n  lost " + clash.LostEventID
+		}
+		for line := range strings.Lines(ids) {
+			fmt.Fprintln(w, operate.Printable(strings.TrimSuffix(line, "\n")))
+		}
+	}
+	if len(clashes) > maxPrintedClashes {
+		say(w, "These are the first. With -o json, it lists all.")
+	}
+	say(w, "Decide each: run the handler although it has had the key, or dismiss the new event. The runbook's section \"Keys clash\" says how to choose.")
+	if slices.ContainsFunc(clashes, func(clash recovery.Clash) bool { return clash.DeadLetter == 0 }) {
+		say(w, "Run an event with `jetmesh events replay ID`, or dismiss it with `jetmesh events skip ID`.")
+	}
+	if slices.ContainsFunc(clashes, func(clash recovery.Clash) bool { return clash.DeadLetter > 0 }) {
+		say(w, "Run a dead letter with `jetmesh dead replay NUMBER`, or dismiss it with `jetmesh dead discard NUMBER`.")
 	}
 }
 
@@ -244,7 +297,7 @@ func (c *recoverCall) printFlows(w io.Writer) {
 	}
 	say(w, "Flows catch up once the services run, and no step is done twice. These are the exceptions:")
 	say(w, "- A lost flow that was started outside a handler does not come back. Its steps stay in effect.")
-	say(w, "- A flow that a handler starts again can do its steps a second time: if its program lacks the Defaults of 0.7, "+
+	say(w, "- A flow that a handler starts again can do its steps a second time: if its program has no Defaults, "+
 		"if the handler's event was lost too or is a week old, or if the handler takes batches.")
 	if unlisted {
 		say(w, "- NATS no longer has all undos. If a participant in this database has undone a call to an outside system, its flow can now end as done.")
@@ -260,7 +313,8 @@ func (c *recoverCall) printRepeats(w io.Writer) {
 	if len(v.GetTwice)+len(v.MayGetTwice) == 0 {
 		return
 	}
-	say(w, "A lost event that a handler writes again has a new Webhook-Id and PublishedID. Receivers that drop repeats by these ids apply it twice, so tell their owners.")
+	say(w, "A lost event that a handler writes again has a new Webhook-Id and PublishedID. Receivers that drop repeats only by these ids apply it twice, so tell their owners. "+
+		"An endpoint can recognise it by its Webhook-Idempotency-Key.")
 	if len(v.GetTwice) > 0 {
 		say(w, "- These get events twice: %s.", listOf(v.GetTwice))
 	}

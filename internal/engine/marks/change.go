@@ -1,0 +1,131 @@
+package marks
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
+)
+
+// checkedWithin is how long a running process takes at most to look for its notes on a new server.
+const checkedWithin = 45 * time.Second
+
+// olderProcess stands for a process of 0.7, which does not look for its notes.
+const olderProcess = "0.7"
+
+const runSeparator = "#"
+
+// NewProcess returns a [Keeper.Process]. A process that is started again may have the same instance, but not its memory.
+func NewProcess(instance string) string { return instance + runSeparator + uuid.NewString()[:8] }
+
+// A Change is a database's move to another server, which may lack the last commits.
+type Change struct {
+	Period
+	Counter       int64    `json:"counter"`                 // the last one on the former server
+	Subscriptions []string `json:"subscriptions,omitempty"` // those that handle the events of other outboxes
+	Unchecked     []string `json:"unchecked,omitempty"`     // the processes that have not looked for their last effects
+}
+
+// Alarming reports whether effects may be lost that no process can name.
+func (c *Change) Alarming(now time.Time) bool {
+	age := now.Sub(c.NoticedAt)
+	return len(c.Unchecked) > 0 && age > checkedWithin && age < ReportRetention
+}
+
+// noteChangeOfServer stores a change that the mark's copy does not show yet, and that this process has checked its work.
+func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []Work, now time.Time) error {
+	var found *Change
+	if c.changedServer() && c.row.Counter >= c.copy.Counter {
+		var err error
+		if found, err = k.describeChange(ctx, c, now); err != nil {
+			return err
+		}
+	}
+	checked := !slices.ContainsFunc(work, func(w Work) bool { return w.Unlisted })
+	return k.Store.changeRewinds(ctx, func(all *Rewinds) {
+		stored := all.Changes[c.nextID]
+		if stored != nil && checked {
+			stored.Unchecked = slices.DeleteFunc(stored.Unchecked, func(process string) bool { return process == k.Process })
+		}
+		if found == nil || stored != nil && stored.Counter >= found.Counter {
+			return
+		}
+		next := *found
+		next.Unchecked = slices.DeleteFunc(slices.Clone(found.Unchecked), func(process string) bool { return checked && process == k.Process })
+		if stored != nil && len(stored.Unchecked) > 0 {
+			next.Period = next.Including(&stored.Period)
+			next.Unchecked = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.Unchecked, stored.Unchecked))))
+		}
+		all.Changes[c.nextID] = &next
+	})
+}
+
+// describeChange returns nil if no repair could bring anything back.
+func (k *Keeper) describeChange(ctx context.Context, c *comparison, now time.Time) (*Change, error) {
+	change := &Change{Period: c.period(now), Counter: c.copy.Counter}
+	for _, l := range c.losses(change.Period, c.copy.Counter) {
+		if len(l.Parts) > 0 && !slices.Contains(change.Subscriptions, l.Subscription) {
+			change.Subscriptions = append(change.Subscriptions, l.Subscription)
+		}
+	}
+	if len(change.Subscriptions) == 0 {
+		return nil, nil
+	}
+	listed, err := roster.List(ctx, k.Store.bucket, now)
+	if err != nil {
+		return nil, err
+	}
+	for _, process := range slices.Sorted(maps.Keys(c.copy.Processes)) {
+		seenAt := now.Add(-roster.StaleAfter)
+		if i := slices.IndexFunc(listed, func(p roster.Process) bool { return strings.HasPrefix(process, p.Instance+runSeparator) }); i >= 0 {
+			seenAt = listed[i].SeenAt
+		}
+		const heartbeatDelay = 10 * time.Second
+		if diedBy := seenAt.Add(roster.HeartbeatInterval + heartbeatDelay); diedBy.After(c.copy.At) { // otherwise the mark covers its work
+			change.Unchecked = append(change.Unchecked, process)
+		}
+	}
+	if c.copy.Server == "" {
+		change.Unchecked = append(change.Unchecked, olderProcess)
+	}
+	return change, nil
+}
+
+// noteProcess lists a process that has raised the mark. It drops those that have died: a running one raises it every hour.
+func (m *mark) noteProcess(process string, now time.Time) {
+	maps.DeleteFunc(m.Processes, func(_ string, raisedAt time.Time) bool { return now.Sub(raisedAt) > 2*restingInterval })
+	if process == "" {
+		return
+	}
+	if m.Processes == nil {
+		m.Processes = map[string]time.Time{}
+	}
+	m.Processes[process] = now
+}
+
+// Leave notes that the process stops, and has no unmarked work.
+func (k *Keeper) Leave(ctx context.Context) error {
+	if k.raisedAt.IsZero() {
+		return nil
+	}
+	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
+		_, listed := m.Processes[k.Process]
+		delete(m.Processes, k.Process)
+		return listed
+	})
+	if err != nil {
+		return err
+	}
+	return k.Store.changeRewinds(ctx, func(all *Rewinds) {
+		if c := all.Changes[k.id]; c != nil {
+			c.Unchecked = slices.DeleteFunc(c.Unchecked, func(process string) bool { return process == k.Process })
+		}
+	})
+}
