@@ -54,7 +54,7 @@ type Transactor interface {
 
 // Config configures an [Executor].
 type Config struct {
-	// Defaults is the value that the service has. With Release "0.7", an executor with a Pool and no Log is Durable, so a
+	// Defaults is the value that the service has. With a Release, an executor with a Pool and no Log is Durable, so a
 	// process must call [Executor.Run]. Relay.RetryFor is 23 h, the relay's undos leave a part of the Pool to the
 	// application, and the log goes to slog.Default(). Tenant is the default of ContextHeaders.
 	Defaults mesh.Defaults

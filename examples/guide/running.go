@@ -16,7 +16,7 @@ import (
 	"jetmesh/outbox/service"
 )
 
-var Defaults = mesh.Defaults{Release: "0.7"}
+var Defaults = mesh.Defaults{Release: "0.8"}
 
 func Run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)

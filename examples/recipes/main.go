@@ -44,7 +44,7 @@ var recipes = map[string]func(*pgxpool.Pool) (shop, error){
 	"protobuf": func(pool *pgxpool.Pool) (shop, error) { return withprotobuf.New(pool), nil },
 }
 
-var defaults = mesh.Defaults{Release: "0.7"}
+var defaults = mesh.Defaults{Release: "0.8"}
 
 func main() {
 	databaseURL, natsURL := os.Getenv("JETMESH_DATABASE_URL"), os.Getenv("JETMESH_NATS_URL")

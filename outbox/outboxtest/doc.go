@@ -3,7 +3,7 @@
 //	func TestMain(m *testing.M) { outboxtest.Main(m) }
 //
 //	func TestReceipt(t *testing.T) {
-//		env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.7"}})
+//		env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.8"}})
 //		env.Handle(mesh.On("mail", "order.placed", sendReceipt))
 //		id := env.Write(orderPlaced)
 //		env.Settle()

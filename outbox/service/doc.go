@@ -1,6 +1,6 @@
 // Package service runs a service's side of the mesh with one call: its handlers and, if asked, the relay of its outbox.
 //
-//	defaults := mesh.Defaults{Release: "0.7"}
+//	defaults := mesh.Defaults{Release: "0.8"}
 //	err := service.Run(ctx, service.Config{Defaults: defaults, DB: pool, NATSURL: url, Relay: true, Subscriptions: subs})
 //
 // [Run] connects to NATS, and connects again if a connection is closed. When ctx ends it stops in the order in which

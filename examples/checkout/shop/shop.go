@@ -15,7 +15,7 @@ import (
 )
 
 // Defaults are shared by the shop's sagas and handlers.
-var Defaults = mesh.Defaults{Release: "0.7"}
+var Defaults = mesh.Defaults{Release: "0.8"}
 
 // Services are the base URLs of those that the shop calls.
 type Services struct{ Stock, Cards, Shipping string }

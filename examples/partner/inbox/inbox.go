@@ -6,6 +6,7 @@ import (
 	"context"
 	"log"
 	"net/http"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -47,10 +48,16 @@ func (in *Inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	e := Event{ID: r.Header.Get(webhook.HeaderEventID), Type: r.Header.Get("Webhook-Event-Type"), Body: body}
 	err = pgx.BeginFunc(r.Context(), in.DB, func(tx pgx.Tx) error {
-		// Of two requests at once, the second one waits here for the first.
-		tag, err := tx.Exec(r.Context(), `insert into inbox.event (id) values ($1) on conflict do nothing`, e.ID)
-		if err != nil || tag.RowsAffected() == 0 {
-			return err // nil: it was received before
+		// After a restore of the sender's database, an event can come again with a new id and its former key.
+		for _, id := range slices.Compact([]string{e.ID, r.Header.Get("Webhook-Idempotency-Key")}) {
+			if id == "" {
+				continue
+			}
+			// Of two requests at once, the second one waits here for the first.
+			tag, err := tx.Exec(r.Context(), `insert into inbox.event (id) values ($1) on conflict do nothing`, id)
+			if err != nil || tag.RowsAffected() == 0 {
+				return err // nil: it was received before
+			}
 		}
 		return in.Receive(r.Context(), tx, e)
 	})

@@ -227,12 +227,15 @@ func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
 
 // leave marks the last work. If that fails, the process stays among those that a change of server may concern.
 func (k *keeper) leave(ctx context.Context) {
-	if !k.keepers.bus.Conn.IsConnected() || k.hasWork() && !k.sync(ctx, lastMarkTimeout) {
+	if !k.keepers.bus.Conn.IsConnected() {
 		return
+	}
+	if k.hasWork() {
+		k.sync(ctx, lastMarkTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastMarkTimeout)
 	defer cancel()
-	if err := k.mark.Leave(ctx); err != nil {
+	if err := k.mark.Leave(ctx, k.hasWork()); err != nil {
 		k.logFailure(err)
 	}
 }

@@ -88,7 +88,9 @@ func (k *Keeper) describeChange(ctx context.Context, c *comparison, now time.Tim
 			seenAt = listed[i].SeenAt
 		}
 		const heartbeatDelay = 10 * time.Second
-		if diedBy := seenAt.Add(roster.HeartbeatInterval + heartbeatDelay); diedBy.After(c.copy.At) { // otherwise the mark covers its work
+		diedBy := seenAt.Add(roster.HeartbeatInterval + heartbeatDelay)
+		covered := diedBy.Before(c.copy.At) && c.copy.Processes[process].Before(c.copy.At) // the last raise came after its death
+		if !covered {
 			change.Unchecked = append(change.Unchecked, process)
 		}
 	}
@@ -110,17 +112,20 @@ func (m *mark) noteProcess(process string, now time.Time) {
 	m.Processes[process] = now
 }
 
-// Leave notes that the process stops, and has no unmarked work.
-func (k *Keeper) Leave(ctx context.Context) error {
+// Leave notes that the process stops. One with unmarked work stays listed, as if it had died now.
+func (k *Keeper) Leave(ctx context.Context, unmarked bool) error {
 	if k.raisedAt.IsZero() {
 		return nil
 	}
-	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
-		_, listed := m.Processes[k.Process]
-		delete(m.Processes, k.Process)
-		return listed
+	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, found bool) bool {
+		if unmarked {
+			m.noteProcess(k.Process, k.Store.now().UTC())
+		} else {
+			delete(m.Processes, k.Process)
+		}
+		return found
 	})
-	if err != nil {
+	if err != nil || unmarked {
 		return err
 	}
 	return k.Store.changeRewinds(ctx, func(all *Rewinds) {

@@ -89,7 +89,11 @@
   note: "The database's URL now leads to a copy of the original database. See [A blue/green upgrade](docs/operating/servers.md#a-bluegreen-upgrade)."
 - lines:
     - "the handlers' database has lost the effects of other outboxes' events: run `jetmesh recover`"
+    - "the subscription waits, because its database went back in time: run `jetmesh recover`"
   note: "See [A database was restored](docs/operating/runbook.md#a-database-was-restored)."
+- lines:
+    - "an event was dropped, because a lost event has had its key; it is kept as a dead letter"
+  note: "See [Keys clash](docs/operating/runbook.md#keys-clash)."
 - lines:
     - "a restore of the handlers' database would go unnoticed: run `jetmesh migrate up` and `migrate grants` there"
   note: "The handlers work. But they cannot [write the mark](docs/reference/promises.md#restores) by which jetmesh notices a restore."

@@ -1,0 +1,72 @@
+//go:build full
+
+package endpoints_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+func TestEndpointsGetOneKeyForAnEventThatIsWrittenAgain(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	var mu sync.Mutex
+	got := map[string][]string{} // the keys by aggregate
+	partner := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		type item struct{ AggregateID, IdempotencyKey string }
+		items := []item{{r.Header.Get("Webhook-Aggregate-Id"), r.Header.Get("Webhook-Idempotency-Key")}}
+		if r.Header.Get("Webhook-Event-Type") == webhook.BatchType {
+			items = nil
+			if err := json.NewDecoder(r.Body).Decode(&items); err != nil {
+				t.Error(err)
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for _, i := range items {
+			got[i.AggregateID] = append(got[i.AggregateID], i.IdempotencyKey)
+		}
+	}))
+	t.Cleanup(partner.Close)
+	f.create(endpoints.Endpoint{Name: "single", Consumers: []string{"billing"}, Settings: settings(partner.URL)})
+	f.create(endpoints.Endpoint{Name: "batches", Consumers: []string{"billing"}, Batch: 10, Settings: settings(partner.URL)})
+	f.run()
+
+	// send returns the key that both endpoints have got. It then removes the row, as a restore would.
+	send := func(aggregate, traceState, tenant string) (key string) {
+		e := meshtest.Event("billing")
+		e.AggregateID = aggregate
+		e.IdempotencyKey = "invoice:1050"
+		e.TraceState = traceState
+		e.Headers = map[string]string{"tenant": tenant}
+		f.Write(e)
+		var keys []string
+		meshtest.Await(t, "both webhooks", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			keys = got[aggregate]
+			return len(keys) == 2
+		})
+		if _, err := f.Pool.Exec(t.Context(), `delete from mesh.outbox`); err != nil || keys[0] != keys[1] {
+			t.Fatalf("the endpoints have got the keys %q; error: %v", keys, err)
+		}
+		return keys[0]
+	}
+	first := send("first", "jetmesh=order-a", "acme")
+	if again := send("again", "jetmesh=order-a", "acme"); len(first) != 32 || again != first {
+		t.Errorf("the repeat has the key %q, and the first event %q", again, first)
+	}
+	if send("another-order", "jetmesh=order-b", "acme") == first || send("another-tenant", "jetmesh=order-a", "bolt") == first {
+		t.Error("another action has the first one's key")
+	}
+	if key := send("no-cause", "", "acme"); key != "" {
+		t.Errorf("an event without a cause has the key %q", key)
+	}
+}
