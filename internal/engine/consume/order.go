@@ -26,15 +26,10 @@ import (
 //
 // The exception is messages that an earlier process or a broken connection left unacked. The server redelivers them in
 // any order, when the holder recalls them or AckWait has passed. Until all have arrived the process is in a takeover,
-// during which it pulls messages but starts no handler:
-//
-//   - A new holder reads how many messages are unacked, and the last delivered sequence. The takeover ends when it
-//     has that many messages of that range, or when it has pulled in vain for AckWait.
-//   - Delivery numbers have no gaps. A missing number means that another process got the message or that it was
-//     lost, so a new takeover begins. It ends when the holder has as many messages as the server counts as unacked.
-//   - If a former holder acks some messages meanwhile, that count is never reached. The holder then counts again as
-//     a new holder would.
+// during which it pulls messages but starts no handler. The comment on [arrivals] says what ends a takeover.
 type order struct {
+	arrivals
+
 	r       *runner
 	lease   lease // used only by runUnderLease and its goroutines
 	tenures chan context.Context
@@ -45,9 +40,6 @@ type order struct {
 	endTenure      context.CancelFunc
 	leaseDeadline  expiry.Deadline
 	lanes          aggregateQueues
-	takeover       *takeover
-	lastDelivery   uint64    // delivery number of the latest message
-	lastRedelivery time.Time // when the latest redelivery arrived
 	slowQueueAt    time.Time // when a long queue of one aggregate was last found to drain slowly
 	wake           chan struct{}
 	running        map[aggregateKey]int // running handlers by aggregate, even if abandoned or from an earlier lease

@@ -3,7 +3,6 @@ package consume
 import (
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -34,7 +33,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	}
 	h := &orderedMsg{
 		streamCreated: o.r.streamCreatedAt(), incarnation: o.r.recall.Incarnation(),
-		o: o, seq: meta.Sequence.Stream, deliverySeq: meta.Sequence.Consumer, interruptions: interruptions,
+		o: o, seq: meta.Sequence.Stream, interruptions: interruptions,
 		subject: msg.Subject, header: msg.Header, data: msg.Data, size: messageMemory(msg), loaded: true, readAt: time.Now(),
 	}
 	h.arrival.Store(&latestDelivery{reply: msg.Reply, meta: meta})
@@ -61,20 +60,9 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	case o.tenure == nil || o.tenure.Err() != nil:
 		return // the server redelivers the message to the next lease holder
 	}
-	if h.deliverySeq != o.lastDelivery+1 {
-		o.r.log.Info().Uint64("delivery", h.deliverySeq).Uint64("last_delivery", o.lastDelivery).Msg("deliveries are missing, asking for them again")
-		switch t := o.takeover; {
-		case t == nil || !t.foreign:
-			o.takeover = &takeover{since: time.Now()}
-			o.r.slots.signalFreed()
-		case h.deliverySeq != t.from+1: // the running takeover already covers deliveries lost before it began
-			t.since = time.Now()
-			t.pending = math.MaxInt
-		}
-	}
-	o.lastDelivery = h.deliverySeq
-	if meta.NumDelivered > 1 {
-		o.lastRedelivery = time.Now()
+	if last := o.lastDelivery; o.arrive(meta, time.Now()) {
+		o.r.log.Info().Uint64("delivery", meta.Sequence.Consumer).Uint64("last_delivery", last).Msg("deliveries are missing, asking for them again")
+		o.r.slots.signalFreed()
 	}
 	if known := o.lanes.bySeq[h.seq]; known != nil {
 		known.arrival.Store(h.arrival.Load()) // a redelivery of a buffered message: ack it under the new reply subject

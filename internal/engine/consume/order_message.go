@@ -25,7 +25,6 @@ type orderedMsg struct {
 	seq           uint64    // stream sequence
 	streamCreated time.Time // creation time of the stream
 	incarnation   uint64    // changes when the durable is recreated; see [recall.Member.Incarnation]
-	deliverySeq   uint64    // the durable's delivery number when the message first reached this process
 	id            string    // event id
 	tenant        string    // the value of the header FairBy
 	size          int       // bytes of memory, with its content
