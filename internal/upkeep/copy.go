@@ -128,7 +128,12 @@ func verifyCopy(ctx context.Context, m, to *mesh.Mesh, copied []streamState) err
 	if err != nil {
 		return err
 	}
-	for _, s := range now {
+	for _, listed := range now {
+		stream, err := m.Open(ctx, listed.Config.Name) // the list may have a follower's state
+		if err != nil {
+			return err
+		}
+		s := stream.CachedInfo()
 		if !slices.ContainsFunc(copied, func(o streamState) bool { return o.Config.Name == s.Config.Name && o.State.LastSeq == s.State.LastSeq }) {
 			return changeErrorf("stream %s was written to during the copy: stop every process that connects to NATS, empty the new store and copy again", s.Config.Name)
 		}

@@ -132,15 +132,16 @@ func (reg *Registry) predictGap(ctx context.Context, stream jetstream.Stream, d 
 		}
 		ahead += min(behind, uint64(d.AckPending))
 	}
-	if ahead == 0 {
-		return meshtype.Gap{}, nil
+	after := max(d.AckFloor, counted)
+	if ahead == 0 { // a replica that is catching up may have counted, so the leader must confirm that there is none
+		after = max(d.Delivered, counted)
 	}
-	first, err := streamread.First(ctx, stream, filter, max(d.AckFloor, counted)+1)
+	first, err := streamread.First(ctx, stream, filter, after+1)
 	if first == nil || first.Sequence >= before {
-		return meshtype.Gap{}, err // a nil err means that another process has just counted and purged them
+		return meshtype.Gap{}, err // another process may just have counted and purged them
 	}
 	return meshtype.Gap{
-		Consumers: []string{consumer}, Open: []string{consumer}, From: first.Sequence, To: before - 1, Count: ahead,
+		Consumers: []string{consumer}, Open: []string{consumer}, From: first.Sequence, To: before - 1, Count: max(ahead, 1),
 		Since: first.Time, Until: stream.CachedInfo().TimeStamp,
 	}, nil
 }

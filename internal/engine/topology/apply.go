@@ -173,13 +173,13 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 	missing := make([]error, len(all))
 	streams := func() error {
 		return bus.EachTogether(len(all), func(i int) error {
-			switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
+			switch info, err := m.bus.JS.ReplicaState(ctx, all[i].Name); {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
 				missing[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
 			case errors.Is(err, nats.ErrPermissionViolation):
 			case err != nil:
 				return fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
-			case !natsconn.HasQuorum(s.CachedInfo()):
+			case !natsconn.HasQuorum(info):
 				return fmt.Errorf("mesh: stream %s has no leader with a majority of its replicas", all[i].Name)
 			}
 			return nil

@@ -135,10 +135,10 @@ func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) 
 	var list []*jetstream.StreamInfo
 	var errs []error
 	for _, cfg := range requiredStreams(meshtype.Topology{}, m.bus.Names) {
-		s, err := m.bus.JS.Stream(ctx, cfg.Name)
+		info, err := m.bus.JS.ReplicaState(ctx, cfg.Name)
 		switch {
 		case err == nil:
-			list = append(list, s.CachedInfo())
+			list = append(list, info)
 		case !errors.Is(err, jetstream.ErrStreamNotFound):
 			errs = append(errs, fmt.Errorf("mesh: look up stream %s: %w", cfg.Name, err))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/hookstream"
@@ -98,9 +99,12 @@ func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jet
 // optionalStreams looks up the webhook streams that exist and that this user may use.
 func (m *Manager) optionalStreams(ctx context.Context) (list []*jetstream.StreamInfo, err error) {
 	for _, name := range []string{hookstream.Of(m.bus.Names).Queues(), hookstream.Of(m.bus.Names).Failures()} {
-		switch s, err := m.bus.JS.StreamIfAllowed(ctx, name); {
+		if !m.bus.JS.Rights(ctx, zerolog.Nop()).AllowsAll(jetstream.DefaultAPIPrefix + "STREAM.INFO." + name) {
+			continue
+		}
+		switch info, err := m.bus.JS.ReplicaState(ctx, name); {
 		case err == nil:
-			list = append(list, s.CachedInfo())
+			list = append(list, info)
 		case !hookstream.IsMissingOrDenied(err):
 			return list, fmt.Errorf("mesh: look up stream %s: %w", name, err)
 		}

@@ -3,6 +3,7 @@ package natsconn
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,14 +14,16 @@ import (
 const jsAPI = jetstream.DefaultAPIPrefix
 
 // A JS wraps the client's JetStream interface. Its requests fail at once when the server denies them, and after
-// [RequestTimeout] when they get no response. The methods that it does not override are unused or have their own
-// timeouts.
+// [RequestTimeout] when they get no response. Its lookups of streams and consumers accept only the leader's answer. The
+// methods that it does not override are unused or have their own timeouts.
 type JS struct {
 	jetstream.JetStream
 	domain  string
 	denials *denials
 	asError func(*Denial) error
 	link    linkState
+
+	replicated sync.Map // whether a stream had several replicas when it was last opened, by name
 }
 
 // New returns a JS for nc and a JetStream domain, which may be "". asError converts a denial to an error, which must
@@ -71,8 +74,12 @@ func (g *JS) Publish(ctx context.Context, subject string, data []byte, opts ...j
 }
 
 func (g *JS) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	s, err := callUntilDenied(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
-		return g.JetStream.Stream(ctx, name)
+	s, err := askLeader(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
+		s, err := g.JetStream.Stream(ctx, name)
+		if err != nil {
+			return nil, g.confirmNoStream(ctx, name, err)
+		}
+		return s, checkStream(s.CachedInfo())
 	})
 	return g.guardStream(s, name, err)
 }
@@ -95,19 +102,27 @@ func (g *JS) guardStream(s jetstream.Stream, name string, err error) (jetstream.
 	if err != nil {
 		return nil, err
 	}
-	return &guardedStream{s, g, name}, nil
+	g.replicated.Store(name, s.CachedInfo().Config.Replicas > 1)
+	guarded := &guardedStream{Stream: s, g: g, name: name}
+	guarded.info.Store(s.CachedInfo())
+	return guarded, nil
 }
 
 func (g *JS) Consumer(ctx context.Context, stream, name string) (jetstream.Consumer, error) {
 	return g.guardConsumer(ctx, stream, jsAPI+"CONSUMER.INFO."+stream+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
-		return g.JetStream.Consumer(ctx, stream, name)
+		c, err := g.JetStream.Consumer(ctx, stream, name)
+		if err != nil {
+			return nil, g.confirmNoConsumer(ctx, stream, name, err)
+		}
+		return c, g.checkConsumer(c.CachedInfo())
 	})
 }
 
 func (g *JS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return g.guardConsumer(ctx, stream, (&guardedStream{name: stream}).createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
 		return PutWithinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
-			return g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
+			c, err := g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
+			return c, g.confirmNoStream(ctx, stream, err)
 		})
 	})
 }
@@ -144,7 +159,7 @@ func (g *JS) DeleteConsumer(ctx context.Context, stream, name string) error {
 }
 
 func (g *JS) guardConsumer(ctx context.Context, stream, subject string, get func(context.Context) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
-	c, err := callUntilDenied(ctx, g, subject, get)
+	c, err := askLeader(ctx, g, subject, get)
 	if err != nil {
 		return nil, err
 	}
@@ -155,11 +170,24 @@ type guardedStream struct {
 	jetstream.Stream
 	g    *JS
 	name string
+	info atomic.Pointer[jetstream.StreamInfo] // the client would also cache a follower's answer
 }
 
+func (s *guardedStream) CachedInfo() *jetstream.StreamInfo { return s.info.Load() }
+
 func (s *guardedStream) Info(ctx context.Context, opts ...jetstream.StreamInfoOpt) (*jetstream.StreamInfo, error) {
-	return callUntilDenied(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
-		return s.Stream.Info(ctx, opts...)
+	return askLeader(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
+		info, err := s.Stream.Info(ctx, opts...)
+		if err != nil {
+			return nil, s.g.confirmNoStream(ctx, s.name, err)
+		}
+		if err := checkStream(info); err != nil {
+			return nil, err
+		}
+		cached := *info
+		cached.State.Subjects = nil
+		s.info.Store(&cached)
+		return info, nil
 	})
 }
 
@@ -194,21 +222,18 @@ func (s *guardedStream) DeleteConsumer(ctx context.Context, name string) error {
 }
 
 func (s *guardedStream) Consumer(ctx context.Context, name string) (jetstream.Consumer, error) {
-	return s.g.guardConsumer(ctx, s.name, jsAPI+"CONSUMER.INFO."+s.name+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
-		return s.Stream.Consumer(ctx, name)
-	})
+	return s.g.Consumer(ctx, s.name, name)
 }
 
 func (s *guardedStream) CreateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.guardConsumer(ctx, s.name, s.createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return PutWithinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
+		c, err := PutWithinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
+		return c, s.g.confirmNoStream(ctx, s.name, err)
 	})
 }
 
 func (s *guardedStream) CreateOrUpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
-	return s.g.guardConsumer(ctx, s.name, s.createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return PutWithinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
-	})
+	return s.g.CreateOrUpdateConsumer(ctx, s.name, cfg)
 }
 
 func (s *guardedStream) UpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
@@ -246,7 +271,16 @@ type guardedConsumer struct {
 }
 
 func (c *guardedConsumer) Info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
-	return callUntilDenied(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
+	return askLeader(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", func(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+		info, err := c.Consumer.Info(ctx)
+		if err == nil {
+			return info, c.g.checkConsumer(info)
+		}
+		if known := c.CachedInfo(); known != nil { // an ordered consumer may have none
+			err = c.g.confirmNoConsumer(ctx, c.stream, known.Name, err)
+		}
+		return nil, err
+	})
 }
 
 // Messages returns an iterator that stops with a permission error when the server denies its pull requests.
