@@ -71,12 +71,28 @@ func (pool *Pool) starved() (list []roster.Starved) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for _, r := range pool.runners {
-		s := &r.starvation
-		s.mu.Lock()
-		if time.Since(s.seen) <= starvationEndsAfter && s.seen.Sub(s.since) >= reportStarvationAfter {
-			list = append(list, roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC(), Outage: r.outage()})
+		if starved := r.starved(); starved != nil {
+			list = append(list, *starved)
 		}
-		s.mu.Unlock()
 	}
 	return list
+}
+
+// starved returns nil if the handlers get their connections.
+func (r *runner) starved() *roster.Starved {
+	var cutOff *roster.Starved // also tells of handlers that hang in a silent connection, and wait for none
+	if r.order != nil {
+		cutOff = r.order.cutOff.Load()
+	}
+	s := &r.starvation
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.seen) > starvationEndsAfter || s.seen.Sub(s.since) < reportStarvationAfter {
+		return cutOff
+	}
+	starved := &roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC(), Outage: r.outage()}
+	if starved.Outage == "" && cutOff != nil {
+		starved.Outage = cutOff.Outage
+	}
+	return starved
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
@@ -48,6 +50,8 @@ type order struct {
 	sources map[string]string
 
 	successes recentSuccesses // recently handled event ids; used only with HoldOnFailure
+
+	cutOff atomic.Pointer[roster.Starved] // nil unless the active process cannot use its handlers' database
 }
 
 func newOrder(r *runner) *order {
@@ -119,6 +123,9 @@ func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, order
 		}
 		wg.Go(func() { o.startDueRetries(working) })
 		wg.Go(func() { o.completeTakeovers(working) })
+		if len(o.r.sub.Databases) > 0 {
+			wg.Go(func() { o.watchDatabases(working) })
+		}
 		for working.Err() == nil {
 			select {
 			case o.tenures <- tenure:
@@ -147,6 +154,7 @@ func (o *order) renew(ctx context.Context) {
 		if ends.Passed() {
 			return
 		}
+		o.lease.doc.CutOff = o.cutOff.Load() != nil
 		ends, err := o.lease.renew(ctx, ends, waiting)
 		if errors.Is(err, meshtype.ErrConflict) {
 			return

@@ -42,10 +42,16 @@ type lease struct {
 	doc          ledger.LeaseDocument // the document as this process last stored it
 	revision     uint64
 	handover     *leaseHandover
+
+	canUseDatabases func(context.Context) bool
+	fitSince        time.Time // since when this standby can use its databases while the holder cannot; zero if not
 }
 
 func newLease(r *runner) lease {
-	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, handover: &leaseHandover{r: r}}
+	return lease{
+		ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance},
+		handover: &leaseHandover{r: r}, canUseDatabases: r.canUseDatabases,
+	}
 }
 
 // errStaleLeaseWrite means that a write conflicted with an earlier write of this same process, whose reply was lost.
@@ -53,7 +59,7 @@ func newLease(r *runner) lease {
 var errStaleLeaseWrite = errors.New("mesh: an earlier renewal of the lease had been stored")
 
 // store writes this process's lease document over the given revision. It returns [meshtype.ErrConflict] if another
-// process has the lease.
+// process has the lease, or is its successor.
 func (l *lease) store(ctx context.Context, revision uint64) error {
 	data, err := json.Marshal(l.doc)
 	if err != nil {
@@ -65,7 +71,7 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 		if err != nil {
 			return err
 		}
-		if doc == nil || doc.Holder != l.doc.Holder || doc.Epoch != l.doc.Epoch {
+		if doc == nil || doc.Holder != l.doc.Holder || doc.Epoch != l.doc.Epoch || doc.Successor != "" {
 			return meshtype.ErrConflict
 		}
 		l.revision = stored
@@ -91,14 +97,18 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 			seen = revision
 			seenAt = time.Now()
 		}
-		// If the lease still names this process, no other process has taken it, so there is no need to wait.
-		if err == nil && (doc == nil || doc.Released && l.handover.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
+		if err == nil {
+			err = l.relieve(ctx, doc, revision)
+		}
+		free := seenAt.Add(l.waitFor(doc))
+		if err == nil && !time.Now().Before(free) {
 			l.handover.noteUnclaimedOffer(doc) // call before the write, because the write's reply may be lost
 			began := time.Now()
 			l.doc.Epoch = 1
 			l.doc.Since = time.Now()
 			l.doc.Released = false
 			l.doc.Waiting = nil
+			l.doc.CutOff = false
 			if doc != nil {
 				l.doc.Epoch = doc.Epoch + 1
 			}
@@ -115,11 +125,49 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 			denied(err)
 			look = 5 * leasePollInterval
 		} else if err == nil {
-			look = min(look, max(time.Until(seenAt.Add(leaseTTL+leaseMargin)), time.Millisecond))
+			look = min(look, max(time.Until(free), time.Millisecond))
 		}
 		retry.Sleep(ctx, look)
 	}
 	return expiry.Deadline{}, false, false
+}
+
+// waitFor returns how long a lease must stay unchanged before this process may take it.
+func (l *lease) waitFor(doc *ledger.LeaseDocument) time.Duration {
+	const expired = leaseTTL + leaseMargin
+	switch {
+	case doc == nil, doc.Released && l.handover.mayTake(doc.Needs):
+		return 0
+	case doc.Successor == "" && doc.Holder == l.doc.Holder: // no other process has taken it
+		return 0
+	case doc.Successor == "" || doc.Successor == l.doc.Holder:
+		return expired
+	}
+	return 2 * expired // the successor goes first
+}
+
+// relieve names this process as the successor of a holder that is cut off from its database, once this process has
+// been able to use its own for standbyPatience.
+func (l *lease) relieve(ctx context.Context, doc *ledger.LeaseDocument, revision uint64) error {
+	needed := doc != nil && doc.CutOff && !doc.Released && doc.Successor == "" && doc.Holder != l.doc.Holder
+	if !needed || !l.canUseDatabases(ctx) {
+		l.fitSince = time.Time{}
+		return nil
+	}
+	if l.fitSince.IsZero() {
+		l.fitSince = time.Now()
+	}
+	if time.Since(l.fitSince) < standbyPatience {
+		return nil
+	}
+	ended := *doc
+	ended.Successor = l.doc.Holder
+	data, err := json.Marshal(ended)
+	if err != nil {
+		return fmt.Errorf("mesh: encode the lease of subscription %s: %w", l.subscription, err)
+	}
+	_, err = l.ledger.Put(ctx, ledger.LeaseKey(l.subscription), data, revision)
+	return err
 }
 
 // renew makes one attempt to extend the lease before it expires, and returns the new deadline.

@@ -14,6 +14,9 @@ type LeaseDocument struct {
 	Since    time.Time        `json:"since"`
 	Waiting  map[string]int   `json:"waiting,omitempty"` // number of events waiting behind each failed event, by its id
 	Needs    *RequiredHandler `json:"needs,omitempty"`   // the handler that the next holder needs; set only on release
+
+	CutOff    bool   `json:"cutOff,omitempty"`    // the holder cannot use its handlers' database
+	Successor string `json:"successor,omitempty"` // a standby that can; it writes its id here, which ends the lease
 }
 
 // A RequiredHandler names the handler that the next holder of a lease must have.

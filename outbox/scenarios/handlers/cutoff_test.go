@@ -1,0 +1,178 @@
+//go:build full
+
+package handlers
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/testkit/fixture"
+)
+
+func TestStandbyRelievesAProcessThatIsRefusedByPostgres(t *testing.T) { testRelief(t, refusing) }
+
+func TestStandbyRelievesAProcessThatHearsNothingFromPostgres(t *testing.T) { testRelief(t, silent) }
+
+func testRelief(t *testing.T, cut linkState) {
+	withStandby(t, func(t *testing.T, p *standbyPair) {
+		p.active.set(cut)
+		written := p.Write(meshtest.Event("orders"), meshtest.Event("orders"))
+		time.Sleep(time.Minute)
+		p.requireFirstAttempts(t, written)
+		if epoch := p.epoch(t); epoch != 2 {
+			t.Errorf("the lease has had %d holders, want 2", epoch)
+		}
+	})
+}
+
+func TestLeaseStaysWhilePostgresIsDownForAll(t *testing.T) {
+	withStandby(t, func(t *testing.T, p *standbyPair) {
+		p.active.set(silent)
+		p.standby.set(refusing)
+		written := p.Write(meshtest.Event("orders"))
+		time.Sleep(time.Minute)
+		processes, err := meshaccess.Engine(p.NewMesh()).Registry.Processes(t.Context())
+		requireNoError(t, err)
+		if !slices.ContainsFunc(processes, func(p roster.Process) bool { return len(p.Starved) == 1 && p.Starved[0].Outage != "" }) {
+			t.Errorf("no process reports the outage: %+v", processes)
+		}
+		p.active.set(refusing)
+		time.Sleep(30 * time.Second)
+		p.standby.set(working)
+		p.active.set(working)
+		time.Sleep(30 * time.Second)
+		p.requireFirstAttempts(t, written)
+		if epoch := p.epoch(t); epoch != 1 {
+			t.Errorf("the lease has had %d holders, want 1", epoch)
+		}
+	})
+}
+
+func TestLeaseStaysWithAProcessWhosePoolIsBusy(t *testing.T) {
+	withStandby(t, func(t *testing.T, p *standbyPair) {
+		conn, err := p.active.pool.Acquire(t.Context())
+		requireNoError(t, err)
+		written := p.Write(meshtest.Event("orders"))
+		time.Sleep(70 * time.Second)
+		conn.Release()
+		p.AwaitStatus(written[0].Row.ID, outbox.StatusDispatched)
+		if epoch := p.epoch(t); epoch != 1 {
+			t.Errorf("the lease has had %d holders, want 1", epoch)
+		}
+	})
+}
+
+// A standbyPair runs the ordered subscriber orders in two processes, each with its own link to Postgres.
+type standbyPair struct {
+	*meshtest.Env
+	active, standby *postgresLink
+}
+
+func withStandby(t *testing.T, test func(*testing.T, *standbyPair)) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		p := &standbyPair{Env: fixture.WithEffects(t)}
+		p.Relay(outbox.RelayConfig{})
+		start := func() *postgresLink {
+			link := newPostgresLink(t, p.Pool)
+			sub := outbox.OnceRaw(link.pool, "orders", mesh.AnyType, fixture.Effect)
+			sub.Ordered = true
+			p.Handle(sub)
+			p.AwaitStatus(p.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+			return link
+		}
+		p.active = start()
+		p.standby = start()
+		test(t, p)
+	})
+}
+
+func (p *standbyPair) epoch(t *testing.T) uint64 {
+	t.Helper()
+	lease, _, err := meshaccess.Engine(p.NewMesh()).Ledger.ReadLease(t.Context(), "orders")
+	requireNoError(t, err)
+	return lease.Epoch
+}
+
+func (p *standbyPair) requireFirstAttempts(t *testing.T, written []outbox.Written) {
+	t.Helper()
+	for _, w := range written {
+		row, _ := p.Row(w.Row.ID)
+		if effects := fixture.EffectsOf(t, p.Env, row.ID); row.Status != outbox.StatusDispatched || row.RetryCount != 0 || effects != 1 {
+			t.Errorf("the event is %s after %d failures, with %d effects", row.Status, row.RetryCount, effects)
+		}
+	}
+}
+
+type linkState int32
+
+const (
+	working linkState = iota
+	refusing
+	silent
+)
+
+// A postgresLink has a pool of one connection.
+type postgresLink struct {
+	pool    *pgxpool.Pool
+	state   atomic.Int32
+	current atomic.Pointer[linkConn] // the connection that has written last
+}
+
+var errRefused = &net.OpError{Op: "dial", Err: errors.New("the test has cut the link")}
+
+func newPostgresLink(t *testing.T, to *pgxpool.Pool) *postgresLink {
+	l, cfg := new(postgresLink), to.Config()
+	cfg.MaxConns = 1
+	dial := cfg.ConnConfig.DialFunc
+	cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		for l.is(silent) && ctx.Err() == nil {
+			time.Sleep(time.Second)
+		}
+		if !l.is(working) {
+			return nil, errRefused
+		}
+		conn, err := dial(ctx, network, address)
+		return &linkConn{conn, l}, err
+	}
+	var err error
+	l.pool, err = pgxpool.NewWithConfig(context.Background(), cfg)
+	requireNoError(t, err)
+	t.Cleanup(l.pool.Close)
+	return l
+}
+
+func (l *postgresLink) is(s linkState) bool { return l.state.Load() == int32(s) }
+
+func (l *postgresLink) set(s linkState) {
+	l.state.Store(int32(s))
+	if conn := l.current.Load(); s == refusing && conn != nil {
+		conn.Close()
+	}
+}
+
+type linkConn struct {
+	net.Conn
+	link *postgresLink
+}
+
+func (c *linkConn) Write(p []byte) (int, error) {
+	c.link.current.Store(c)
+	if c.link.is(silent) {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
