@@ -31,8 +31,9 @@
 //
 // In an ordered subscription, only the process that holds the lease pulls messages. It keeps the unacked messages of
 // each aggregate in a queue, and runs only the first message of each queue. The next lease holder asks the server to
-// redeliver the unacked messages at once, and starts no handler until all of them have arrived. The comment on type
-// order explains why this preserves the order.
+// redeliver the unacked messages at once, and starts no handler until all of them have arrived. The comments on the
+// types order and arrivals explain why this preserves the order. A holder that is cut off from its handlers' database
+// loses the lease to a standby that is not.
 //
 // # Files
 //

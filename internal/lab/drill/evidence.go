@@ -41,6 +41,9 @@ type Evidence struct {
 
 	Webhooks    map[Webhook]Receipt // every webhook that the receiver saw
 	HookOutages []span              // from a wipe until the webhooks were restored
+	RouterGaps  []span              // when the events were sent that a full stream took from the ordered endpoints' router
+
+	Isolations []isolation
 }
 
 // An Order is the business's own row about an event.
@@ -83,6 +86,8 @@ func (d *drill) collect(ctx context.Context) (Evidence, error) {
 	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers, Faults: d.injected, Pauses: d.pauses}
 	e.Webhooks = d.receiver.ledger
 	e.HookOutages = d.hookOutages
+	e.RouterGaps = d.routerGaps
+	e.Isolations = d.isolations
 	var err error
 	if e.Orders, err = queryAll[Order](ctx, d, `
 		select event_id::text, key, consumer, aggregate, n, round, due from drill_order where not cancelled order by aggregate, round, n`); err != nil {

@@ -21,6 +21,8 @@ func (d *drill) inject(ctx context.Context, f Fault) error {
 	switch {
 	case f.Kind == Pause:
 		return d.pause(ctx, f)
+	case f.Kind == Isolate:
+		return d.isolate(ctx, f)
 	case isLink:
 		return d.injectNetworkFault(ctx, d.links[process+"/"+server], f)
 	case faultDomain(f.Target) == natsServer:
@@ -110,10 +112,14 @@ func (d *drill) injectNATSFault(ctx context.Context, f Fault) error {
 		d.recordWipe(from, time.Now())
 		return err
 	case Full:
+		from := time.Now()
 		if err := s.keepFull(ctx, f.For); err != nil {
 			d.logf("ballast: %v", err)
 		}
-		return s.removeBallast(ctx)
+		if err := s.removeBallast(ctx); err != nil {
+			return err
+		}
+		return d.noteRouterGaps(ctx, from)
 	}
 	return fmt.Errorf("drill: no fault %s for NATS", f.Kind)
 }

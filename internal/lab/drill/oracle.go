@@ -114,6 +114,7 @@ func Judge(e Evidence) []Finding {
 	o.checkOrder()
 	o.checkCommands()
 	o.checkPauses()
+	o.checkIsolations()
 	o.checkLimit()
 	o.checkWebhooks()
 	o.checkLedger()

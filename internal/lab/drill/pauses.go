@@ -81,7 +81,7 @@ func canDelay(f Fault, process, subscription string) bool {
 	switch {
 	case f.Kind == Failover: // freezes all handlers
 		return true
-	case target == postgresServer || target == process && server == postgresServer:
+	case f.Kind == Isolate, target == postgresServer || target == process && server == postgresServer:
 		return subscription == workload.Once
 	case target == process:
 		return server == natsServer || f.Kind == Stop

@@ -38,6 +38,8 @@ const (
 	Settings Kind = "settings"
 	// Pause pauses a subscription.
 	Pause Kind = "pause"
+	// Isolate cuts the active process of an ordered subscriber off from Postgres, until a standby has taken over.
+	Isolate Kind = "isolate"
 )
 
 // A Fault is one entry of a plan.
@@ -47,7 +49,7 @@ type Fault struct {
 	Target     string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres", a subscription
 	For        time.Duration // how long it lasts
 	Size       time.Duration // clock offset for Clock, delay for Slow
-	Hard       bool          // Wipe, Replace: SIGKILL the server. Hold: roll back. Truncate: kill the relays
+	Hard       bool          // Wipe, Replace: SIGKILL the server. Hold: roll back. Truncate: kill the relays. Isolate: like Hang
 	AdvanceSeq bool          // Truncate: then advance the sequence past its old value, like a rolled-back import
 	Settings   string        // server settings for a Settings fault
 }
@@ -64,6 +66,8 @@ func (f Fault) String() string {
 		s += ", then commit"
 	case f.Kind == Truncate && f.Hard:
 		s += ", without relays"
+	case f.Kind == Isolate && f.Hard:
+		s += ", silently"
 	case f.Hard:
 		s += ", after a kill"
 	}
@@ -80,7 +84,7 @@ func (f Fault) String() string {
 var deck = []Kind{
 	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
-	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause,
+	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause, Isolate,
 }
 
 // deckOf returns the deck for a number of NATS servers. A cluster gets Replace in place of Wipe.
@@ -173,6 +177,8 @@ func (k Kind) targets(cluster int) []string {
 		return []string{natsServer}
 	case Hold:
 		return writers
+	case Isolate:
+		return []string{isolatedSubscriber}
 	case Pause:
 		return []string{workload.Plain, workload.Once, workload.Ordered, workload.Limited}
 	default:
@@ -252,6 +258,8 @@ func draw(r *rand.Rand, kind Kind) Fault {
 		f.Size = length(200*time.Millisecond, time.Second, 3*time.Second)
 	case Settings, Pause:
 		f.For = 4*time.Second + length(3*time.Second, 8*time.Second, 20*time.Second)
+	case Isolate:
+		f.For = maxTakeoverTime // at most
 	case Full:
 		f.For = length(3*time.Second, 8*time.Second, 15*time.Second)
 	case Hold:
@@ -264,7 +272,7 @@ func draw(r *rand.Rand, kind Kind) Fault {
 			f.Size = -f.Size
 		}
 	}
-	if !slices.Contains([]Kind{Wipe, Replace, Hold, Truncate}, kind) {
+	if !slices.Contains([]Kind{Wipe, Replace, Hold, Truncate, Isolate}, kind) {
 		f.Hard = false
 	}
 	return f

@@ -19,7 +19,7 @@ type WebhookCounts struct {
 
 // checkWebhooks compares the received webhooks with the committed events. Each endpoint must accept every event of its
 // consumer within maxWebhookDelay, and get no other event. An ordered endpoint must not get an event before it has
-// accepted the previous event, unless that event had to be replayed after a wipe.
+// accepted the previous event, unless that event had to be replayed after a wipe, or refilled after a full stream.
 func (o *oracle) checkWebhooks() (n WebhookCounts) {
 	if o.e.Webhooks == nil {
 		return n
@@ -46,7 +46,8 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 			ahead, follows := previous[order.Aggregate]
 			previous[order.Aggregate] = order
 			accepted := o.e.Webhooks[Webhook{e.name, ahead.EventID}].Accepted
-			if !e.ordered || !follows || inFlightDuring(o.e.HookOutages, Row{CreatedAt: o.rows[ahead.EventID].CreatedAt, UpdatedAt: accepted}) {
+			waited := Row{CreatedAt: o.rows[ahead.EventID].CreatedAt, UpdatedAt: accepted}
+			if !e.ordered || !follows || inFlightDuring(o.e.HookOutages, waited) || inFlightDuring(o.e.RouterGaps, waited) {
 				continue
 			}
 			n.InOrder++

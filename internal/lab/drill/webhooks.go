@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/retry"
+	hooks "jetmesh/webhook/endpoints"
 )
 
 // allowReceiver lets webhooks reach the receiver, which listens on loopback.
@@ -62,6 +63,27 @@ func (d *drill) wipesToRestore() []span {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Clone(d.wipes[len(d.hookOutages):])
+}
+
+// noteRouterGaps records the events that the stream has taken from the ordered endpoints' router since it was filled.
+// A relay stores such a gap before it trims. So a full stream without a gap excuses nothing.
+func (d *drill) noteRouterGaps(ctx context.Context, filled time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	retry.Sleep(ctx, 2*time.Second) // a relay may still be trimming
+	router := hooks.RouterOf(workload.Ordered)
+	gaps, err := d.servers.mesh.Gaps(ctx, router)
+	for err != nil && retry.Sleep(ctx, 250*time.Millisecond) == nil {
+		gaps, err = d.servers.mesh.Gaps(ctx, router)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, gap := range gaps {
+		if gap.Until.After(filled) {
+			d.routerGaps = append(d.routerGaps, span{gap.Since, gap.Until})
+		}
+	}
+	return err
 }
 
 // createEndpoints enables webhook queues, creates any missing endpoints, and returns the ids of all endpoints.

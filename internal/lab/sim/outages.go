@@ -41,11 +41,17 @@ func (s settings) retryFor(reader string) time.Duration {
 type loginRefusal struct {
 	code  string
 	until time.Time
+	only  string // a process; "" for all
 }
 
+// refuseLogins refuses all handlers. A saved history with ordered readers and a standby may refuse only one process,
+// which excuses a minute at most.
 func refuseLogins(w *world, l line) bool {
 	lasts := duration(l.arg("for"))
-	stateOf[atomic.Pointer[loginRefusal]](w).Store(&loginRefusal{l.target(), time.Now().Add(lasts)})
+	stateOf[atomic.Pointer[loginRefusal]](w).Store(&loginRefusal{l.target(), time.Now().Add(lasts), l.arg("only")})
+	if l.arg("only") != "" {
+		lasts = min(lasts, time.Minute)
+	}
 	for _, r := range filter(w.readers, func(r *reader) bool { return r.once }) {
 		r.holdUp().endIn(lasts)
 	}
@@ -58,10 +64,10 @@ func (w *world) mayLackLogins(r *reader, from, to time.Time) bool {
 }
 
 // behindProxy returns a pool like the given one, which hands out no connection during a refusal.
-func (w *world) behindProxy(pool *pgxpool.Pool) *pgxpool.Pool {
+func (w *world) behindProxy(i *instance, pool *pgxpool.Pool) *pgxpool.Pool {
 	cfg := pool.Config()
 	cfg.PrepareConn = func(context.Context, *pgx.Conn) (bool, error) {
-		if r := stateOf[atomic.Pointer[loginRefusal]](w).Load(); r != nil && time.Now().Before(r.until) {
+		if r := stateOf[atomic.Pointer[loginRefusal]](w).Load(); r != nil && time.Now().Before(r.until) && (r.only == "" || r.only == i.name) {
 			return true, &pgconn.PgError{Severity: "FATAL", Code: r.code, Message: "the proxy refuses the login"}
 		}
 		return true, nil

@@ -94,7 +94,7 @@ func (w *world) newInstance(name string) *instance {
 	if w.history.has("refuse-logins") {
 		i.proxied = map[*database]*pgxpool.Pool{}
 		for db, pool := range i.pools {
-			i.proxied[db] = w.behindProxy(pool)
+			i.proxied[db] = w.behindProxy(i, pool)
 		}
 	}
 	return i

@@ -243,7 +243,10 @@
   note: "The subscriber's JetStream consumer, or the stream, was recreated."
 - lines:
     - "the lease of an ordered subscription was lost; its handlers were cancelled, their events will be redelivered"
-  note: "The process was frozen, or was cut off from NATS."
+  note: "The process was frozen or cut off from NATS. Or it could not use its database, and a standby has taken over."
+- lines:
+    - "the active process of an ordered subscription cannot use its database; a standby that can will take over"
+  note: "See [Stalls and kills](docs/operating/runbook.md#stalls-and-kills)."
 - lines:
     - "message is not a jetmesh event, stored as a dead letter"
     - "message without JetStream metadata"
