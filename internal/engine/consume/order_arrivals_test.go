@@ -62,6 +62,35 @@ func TestTakeoverKeepsTheOrderWhateverTheNetworkDoes(t *testing.T) {
 	}
 }
 
+// The model rarely finds these races. In each, NATS counts only message 2, and message 1 arrives after its answer.
+func TestCountWaitsForTheMessagesThatWereCounted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		number uint64
+		acked  []uint64
+	}{
+		"it was delivered before the answer":    {number: 3},
+		"its ack came before it was replicated": {number: 4, acked: []uint64{1}},
+	} {
+		var a arrivals
+		a.begin()
+		first := a.nextRecall(a.ask(), &jetstream.ConsumerInfo{}, true, nil, time.Time{})
+		info := &jetstream.ConsumerInfo{Delivered: jetstream.SequenceInfo{Consumer: 3, Stream: 2}, NumAckPending: 1}
+		now := time.Now()
+		if kind := a.nextRecall(a.ask(), info, true, func() []uint64 { return c.acked }, now); first != recallUnheld || kind != recallAll {
+			t.Fatalf("%s: the recalls are %d and %d, want a count as the second", name, first, kind)
+		}
+		a.arrive(metadata{Sequence: jetstream.SequencePair{Consumer: c.number, Stream: 1}, NumDelivered: 2}, now)
+		if a.finish() {
+			t.Fatalf("%s: the takeover has ended without message 2", name)
+		}
+		a.arrive(metadata{Sequence: jetstream.SequencePair{Consumer: c.number + 1, Stream: 2}, NumDelivered: 2}, now)
+		if !a.finish() {
+			t.Errorf("%s: the takeover goes on after message 2", name)
+		}
+	}
+}
+
 func newTakeoverModel(seed uint64) *takeoverModel {
 	m := &takeoverModel{
 		rand: rand.New(rand.NewPCG(seed, 0)), agenda: map[int][]func(){},
