@@ -259,7 +259,7 @@ func draw(r *rand.Rand, kind Kind) Fault {
 	case Settings, Pause:
 		f.For = 4*time.Second + length(3*time.Second, 8*time.Second, 20*time.Second)
 	case Isolate:
-		f.For = maxTakeoverTime // at most
+		f.For = 30 * time.Second // an estimate: it lasts until the takeover
 	case Full:
 		f.For = length(3*time.Second, 8*time.Second, 15*time.Second)
 	case Hold:
