@@ -125,6 +125,8 @@ func (m *takeoverModel) after(ticks int, do func()) {
 
 func (m *takeoverModel) fails() bool { return m.now < modelFaultsEnd && m.rand.IntN(100) < m.faults }
 
+func (m *takeoverModel) failsRarely() bool { return m.fails() && m.rand.IntN(100) < m.faults }
+
 func (m *takeoverModel) delay() int {
 	if m.fails() {
 		return m.rand.IntN(modelMaxDelay)
@@ -138,7 +140,7 @@ func (m *takeoverModel) send(arrive func()) {
 		return
 	}
 	m.after(m.delay(), arrive)
-	if m.fails() && m.fails() {
+	if m.failsRarely() {
 		m.after(m.delay(), arrive)
 	}
 }
@@ -241,7 +243,7 @@ func (m *takeoverModel) work() {
 			}
 		})
 	}
-	if m.fails() && m.fails() { // an interruption
+	if m.failsRarely() { // an interruption
 		m.repeatAcks()
 	}
 }
