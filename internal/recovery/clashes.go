@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -34,7 +35,8 @@ type Clash struct {
 func FindClashes(ctx context.Context, op outbox.Operator) (clashes []Clash, err error) {
 	s := newSurvey(op)
 	rewinds, err := s.store.Rewinds(ctx)
-	if err != nil || len(rewinds.Outboxes) == 0 {
+	hasLost := func(r *marks.Rewind) bool { return len(r.Periods) > 0 }
+	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(rewinds.Outboxes)), hasLost) {
 		return nil, err
 	}
 	if s.mark, err = s.keeper.Inspect(ctx); err != nil {

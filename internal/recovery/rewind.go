@@ -97,10 +97,10 @@ func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
 		v.sent.NoticedAt = now
 		return s.storeRewind(ctx, own.with(v.sent))
 	}
-	if !own.isReported(now) && !s.unreviewed {
-		return nil
+	if !own.isReported(now) {
+		own = rewind{}
 	}
-	return s.store.Review(ctx, s.source(), own.Period)
+	return s.store.Review(ctx, s.source(), own.Period) // also without a period, since the relay may find the loss only later
 }
 
 func (s *survey) storeRewind(ctx context.Context, r rewind) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // Discard deletes a dead letter for an operator. A tap has no row that could be skipped, so its event counts as skipped
-// from then on. So does the copy of a dropped clash. An owner's other events stay failed.
+// from then on. So does a clash, which may have no row either. An owner's other events stay failed.
 func Discard(ctx context.Context, m *mesh.Mesh, seq uint64, by string) error {
 	letter, err := m.DeadLetter(ctx, seq)
 	if err != nil {
@@ -40,9 +40,6 @@ func skipWithoutRow(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, 
 	rec, revision, err := engine.Ledger.Record(ctx, to.Name, letter.ID)
 	if err != nil || rec == nil || rec.Status != mesh.RecordFailed || !rec.Exhausted || rec.Generation != letter.Generation {
 		return err
-	}
-	if to.Kind != mesh.KindTap && rec.StandsFor == "" { // its row stays exhausted
-		return nil
 	}
 	rec.Generation++ // so that a redelivery does not run the handler
 	rec.Status = mesh.RecordSkipped

@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"

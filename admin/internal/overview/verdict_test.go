@@ -19,6 +19,8 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
@@ -29,7 +31,7 @@ import (
 // causeLiterals counts the places that make a cause, by function. Whoever adds one adds its cause to everyCause.
 var causeLiterals = map[string]int{
 	"addCauses": 1, "checkCauses": 1, "addFinding": 1, "relayCauses": 1, "missingRelay": 1, "slowRelay": 1, "waitingConsumers": 1,
-	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "topicCauses": 1, "failureCause": 1, "postponedCause": 1,
+	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "rewindCauses": 1, "topicCauses": 1, "failureCause": 1, "postponedCause": 1,
 	"commandCauses": 2, "overdueCommandCauses": 1, "sagaCauses": 1, "flowCauses": 1,
 	"causesOf": 1, "conditionCause": 1, "blockedCauses": 1, "webhookCauses": 1, "addSharedGaps": 1,
 	"addProblems": 1, // it only sums up other causes
@@ -51,7 +53,9 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []client.Cause {
 	relayCauses(&o, snap, facts)
 	sagaCauses(&o, snap)
 	addFinding(&o, snap, client.DoctorFinding{Check: "streams.state"})
-	add(slices.Concat(heldCauses(snap), blockedCauses(snap), lostRowCauses([]mesh.DeadLetter{{}}), overdueCommandCauses([]command.OverdueGroup{{}}))...)
+	add(slices.Concat(heldCauses(snap), blockedCauses(snap), lostRowCauses([]mesh.DeadLetter{{}, {ErrorCode: action.CodeClash}}), overdueCommandCauses([]command.OverdueGroup{{}}))...)
+	rewinds := marks.Rewinds{Outboxes: map[string]*marks.Rewind{"shop": {Proven: marks.Period{Until: now}}}}
+	add(rewindCauses(snap, &subhealth.Facts{Rewinds: rewinds})...)
 	add(slowRelay(&snapshot.Snapshot{Relay: client.Relay{LeaseHolder: "a"}, OldestUnsent: time.Hour})...)
 	for _, g := range []client.FailureGroup{{Exhausted: 1, ErrorCode: "own"}, {ErrorCode: "own"}, {Total: 1, Planned: 1}, {ErrorCode: mesh.CodeNoHandler, FirstSeenAt: now.Add(-time.Hour)}} {
 		add(failureCauses([]client.FailureGroup{g}, nil, &snapshot.Tally{})...)
@@ -91,7 +95,7 @@ func TestEveryCauseHasAConditionAndASourceOfAlerts(t *testing.T) {
 	}
 	// No other source sees these. All other conditions must be in one of the two tables.
 	own := []string{
-		"commands_overdue", "scheduled_key_taken", "scheduled_key_held", "rows_lost", "flow_stalled", "endpoint_awaits_resend",
+		"commands_overdue", "scheduled_key_taken", "scheduled_key_held", "rows_lost", "key_clash", "outbox_restored", "flow_stalled", "endpoint_awaits_resend",
 		"recurring_wrong", "recurring_ahead", "recurring_undeclared", "recurring_contested",
 		"topic_old_relay", "topic_no_grant", "topic_taps_only", "topic_unsubscribed", "topic_late_history",
 	}

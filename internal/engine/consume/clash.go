@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +14,7 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -69,7 +69,7 @@ func (d *delivery) findClash(ctx context.Context, keys []string) (*clashError, e
 	}
 	rewinds, err := d.r.pool.rewinds.since(ctx, d.r.pool.marks(), d.startedAt)
 	rewind := rewinds.Outboxes[e.Source]
-	if err != nil || rewind == nil {
+	if err != nil || rewind == nil || len(rewind.Periods) == 0 {
 		return nil, err
 	}
 	var wanted []marks.NoteKey
@@ -83,8 +83,11 @@ func (d *delivery) findClash(ctx context.Context, keys []string) (*clashError, e
 	}
 	note := notes[i]
 	handled := d.r.bus.Now().Add(-time.Duration(note.Age * float64(time.Second)))
-	differs := note.EventID != e.ID && note.Digest != nil && note.Digest.Clashes(action.DigestOf(e))
-	if !differs || !rewind.MayHaveLost(timeOfID(note.EventID), handled) {
+	if note.EventID == e.ID || note.Digest == nil || !note.Digest.Differs(action.DigestOf(e)) {
+		return nil, nil
+	}
+	sameOutbox := note.Digest.IsFrom(e.Source) || slices.ContainsFunc(rewind.Former, note.Digest.IsFrom)
+	if !sameOutbox || !rewind.MayHaveLost(timeOfID(note.EventID), handled) {
 		return nil, nil
 	}
 	return &clashError{key: e.IdempotencyKey, earlier: note.EventID}, nil
@@ -131,7 +134,7 @@ func (d *delivery) keepDropped(ctx context.Context, clash *clashError) error {
 
 // A rewindCache lets the events that are dropped at the same time share one read.
 type rewindCache struct {
-	mu     sync.Mutex
+	mu     slowlock.Mutex
 	all    marks.Rewinds
 	readAt time.Time // when the read began
 }

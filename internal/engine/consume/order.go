@@ -107,6 +107,9 @@ func (o *order) runUnderLease(ctx, handlers context.Context) {
 
 // serve runs the subscription for as long as this process holds the lease.
 func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, orderly bool) {
+	for _, db := range o.r.sub.Databases { // the former holder may have left because it has found a loss
+		o.r.pool.keepers.ForgetSessions(db)
+	}
 	// tenure is the handlers' context. A shutdown may cancel it before the lease is released.
 	tenure, cutOff := context.WithCancel(handlers)
 	working, stop := context.WithCancel(ctx)
@@ -220,9 +223,19 @@ func (o *order) handOver() {
 			break // the server redelivers the rest after AckWait
 		}
 	}
+	o.awaitLastAcks()
 	ctx, cancel := context.WithTimeout(context.Background(), natsconn.PublishTimeout)
 	defer cancel()
 	if err := o.lease.release(ctx); err != nil {
 		o.r.log.Debug().Err(err).Msg("cannot release the lease")
+	}
+}
+
+// awaitLastAcks waits a moment for the acks that follow the last outcomes. The next holder would count those messages, and
+// wait for them in vain.
+func (o *order) awaitLastAcks() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	for len(o.r.heartbeats.list()) > 0 && o.r.bus.Conn.IsConnected() && retry.Sleep(ctx, 5*time.Millisecond) == nil {
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 )
@@ -62,11 +63,14 @@ func (o *order) holdsMessages() bool {
 // databaseFault returns why a transactional handler cannot run now. A check that gets no answer may only have waited
 // for a busy pool, so a knock decides then.
 func (r *runner) databaseFault(ctx context.Context) error {
-	for _, db := range r.sub.Databases {
+	for _, db := range r.sub.distinctDatabases() {
 		if db.Shared() {
 			continue
 		}
 		err := probeDatabase(ctx, checkTimeout, db.Check)
+		if isAtConnectionLimit(err) && r.runsHandler() { // the handlers have all the connections that Postgres allows
+			continue
+		}
 		if errors.Is(err, errNoAnswer) {
 			err = probeDatabase(ctx, knockTimeout, db.Knock)
 		}
@@ -77,9 +81,27 @@ func (r *runner) databaseFault(ctx context.Context) error {
 	return nil
 }
 
+func isAtConnectionLimit(err error) bool {
+	var refusal interface{ SQLState() string }
+	return errors.As(err, &refusal) && refusal.SQLState() == "53300"
+}
+
+func (r *runner) runsHandler() bool {
+	return slices.ContainsFunc(r.heartbeats.list(), func(d *delivery) bool { return d.deadline.Load() != 0 })
+}
+
+// distinctDatabases has one database for each pool, so that the time of a check does not grow with the routes.
+func (s *Subscription) distinctDatabases() map[any]sibling.Database {
+	distinct := map[any]sibling.Database{}
+	for _, db := range s.Databases {
+		distinct[db.Identity()] = db
+	}
+	return distinct
+}
+
 // canUseDatabases reports whether the subscription has transactional handlers, and all of them can run now.
 func (r *runner) canUseDatabases(ctx context.Context) bool {
-	for _, db := range r.sub.Databases {
+	for _, db := range r.sub.distinctDatabases() {
 		if db.Shared() || probeDatabase(ctx, checkTimeout, db.Check) != nil {
 			return false
 		}

@@ -329,8 +329,10 @@ func (d *delivery) retryFromRow(ctx context.Context, rec *meshtype.Record) {
 // postpone delays the event without counting an attempt.
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	if f.Outage {
-		d.r.pool.keepers.ForgetSessions(d.r.sub.database(&d.event))
-		d.r.pool.failures.Note(invoke.Cause(f), d.r.sub.Name)
+		if cause := invoke.Cause(f); !errors.Is(cause, sibling.ErrAwaitsRepair) {
+			d.r.pool.keepers.ForgetSessions(d.r.sub.database(&d.event))
+			d.r.pool.failures.Note(cause, d.r.sub.Name)
+		}
 		d.finish(ctx, settlement{answer: nakAfter(f.Delay)})
 		return
 	}

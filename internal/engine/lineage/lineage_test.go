@@ -15,7 +15,8 @@ func TestSplitFindsTheCauseAmongOtherMembers(t *testing.T) {
 		{"a=1, b=2", "a=1, b=2", Cause{}},
 		{"myjetmesh=1", "myjetmesh=1", Cause{}},
 		{"jetmesh=id", "", Cause{ID: "id"}},
-		{"jetmesh=id:audit, a=1", "a=1", Cause{"id", "audit"}},
+		{"jetmesh=id:audit, a=1", "a=1", Cause{ID: "id", Tap: "audit"}},
+		{"jetmesh=id,jetmesh=~ab,a=1", "a=1", Cause{ID: "id", Action: "ab"}},
 		{"a=1, jetmesh=id,jetmesh=other,b=2", "a=1,b=2", Cause{ID: "id"}},
 	} {
 		if cause, rest := Split(c.state); cause != c.cause || rest != c.rest {

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/event"
 )
 
@@ -46,7 +47,7 @@ type Keepers struct {
 	canWait    sync.Map                     // has the name of each subscription that waits for a repair's approval
 
 	changed func(subscription string) // it has begun or ceased to wait
-	reading sync.Mutex                // keeps an older state from replacing a newer one
+	reading slowlock.Mutex            // keeps an older state from replacing a newer one
 	repairs atomic.Pointer[Repairs]
 }
 
@@ -64,6 +65,8 @@ type keeper struct {
 	sessions map[string]bool // the connections on which the mark was compared
 	doubts   int             // counts the comparisons on connections that have called for a sync
 	answered int             // how many of them a sync has answered
+	failing  bool            // the last ones got no answer, so connections compare nothing until a sync succeeds
+	heard    int64           // the highest counter of a loss that another process has found
 
 	// Only sync uses these.
 	keyless  map[readerKey]bool // since the last raise, a handler has written an event without an idempotency key
@@ -200,10 +203,7 @@ func (k *keeper) hasWork() bool {
 }
 
 func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
-	select {
-	case <-started:
-	case <-ctx.Done():
-	}
+	k.awaitStart(ctx, started)
 	var comparedAt time.Time
 	for failures := 0; ctx.Err() == nil; {
 		if k.answerDoubts(ctx) {
@@ -223,6 +223,20 @@ func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
 		}
 	}
 	k.leave(context.WithoutCancel(ctx))
+}
+
+// awaitStart answers doubts meanwhile, since one subscription may wait long for an operator's command.
+func (k *keeper) awaitStart(ctx context.Context, started <-chan struct{}) {
+	for {
+		select {
+		case <-started:
+			return
+		case <-ctx.Done():
+			return
+		case <-k.wake:
+			k.answerDoubts(ctx)
+		}
+	}
 }
 
 // leave marks the last work. If that fails, the process stays among those that a change of server may concern.

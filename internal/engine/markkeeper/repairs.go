@@ -66,7 +66,7 @@ func (ks *Keepers) ReadRepairs(ctx context.Context) error {
 		}
 	}
 	for _, k := range ks.all {
-		standing := k.currentStanding()
+		standing := k.standingBeside(&all)
 		_, now.timers[k] = k.timers.HoldsTimers(all, standing.IsRepairedBy)
 		for _, l := range all.Waiting(standing) {
 			if ks.CanWait(l.Subscription) && k.serves(l.Subscription) {
@@ -92,9 +92,15 @@ func (k *keeper) serves(subscription string) bool {
 	return false
 }
 
-func (k *keeper) currentStanding() marks.Standing {
+// standingBeside returns the keeper's standing. It doubts that once if another process has found a newer loss.
+func (k *keeper) standingBeside(all *marks.Losses) marks.Standing {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if counter := all.UnknownTo(k.standing); counter > k.heard {
+		k.heard = counter
+		k.doubts++
+		k.wake.Send()
+	}
 	return k.standing
 }
 
@@ -105,6 +111,7 @@ func (k *keeper) publishStanding(ctx context.Context) (ok bool) {
 	k.mu.Lock()
 	isNew := standing.HasLostMoreThan(k.standing)
 	k.standing = standing
+	k.failing = false
 	if isNew {
 		k.doubts++
 	}
@@ -135,6 +142,7 @@ func (k *keeper) answerDoubts(ctx context.Context) (synced bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.answered = doubts
+	k.failing = !synced
 	return synced
 }
 
@@ -146,7 +154,7 @@ func (ks *Keepers) Doubts(ctx context.Context, db sibling.Database, s sibling.Se
 		return false
 	}
 	k.mu.Lock()
-	doubted, known, standing := k.doubts > k.answered, k.sessions[s.ID()], k.standing
+	doubted, known, standing := k.doubts > k.answered, k.failing || k.sessions[s.ID()], k.standing
 	k.mu.Unlock()
 	if doubted || known || s.ID() == "" {
 		return doubted
@@ -176,5 +184,6 @@ func (ks *Keepers) ForgetSessions(db sibling.Database) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		clear(k.sessions)
+		k.failing = false
 	}
 }

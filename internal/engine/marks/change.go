@@ -40,9 +40,10 @@ func (c *Change) Alarming(now time.Time) bool {
 }
 
 // noteChangeOfServer stores a change that the mark's copy does not show yet, and that this process has checked its work.
-func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []Work, now time.Time) error {
+// A proven loss has an alarm of its own.
+func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []Work, proven bool, now time.Time) error {
 	var found *Change
-	if c.changedServer() && c.row.Counter >= c.copy.Counter {
+	if c.changedServer() && !proven && !c.replaced {
 		var err error
 		if found, err = k.describeChange(ctx, c, now); err != nil {
 			return err

@@ -268,7 +268,7 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		all.noteWaits(standing, work)
 	})
 	if err == nil && (moved || c.changedServer()) {
-		err = k.noteChangeOfServer(ctx, &c, work, now)
+		err = k.noteChangeOfServer(ctx, &c, work, slices.ContainsFunc(found, (*Loss).Proven), now)
 	}
 	if err != nil {
 		return found, err

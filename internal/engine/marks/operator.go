@@ -51,24 +51,23 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 	return in, nil
 }
 
-// EndDoubt forgets a doubt whose repair an operator has approved. A doubt that has grown since then stays.
+// EndDoubt ends the alarm of a change of server, and forgets the doubt whose repair an operator has approved. A doubt that
+// has grown since then stays.
 func (k *Keeper) EndDoubt(ctx context.Context, decided *Period) error {
-	if decided == nil {
-		return nil
+	err := k.Store.changeRewinds(ctx, func(all *Rewinds) {
+		if c := all.Changes[k.id]; c != nil {
+			c.Unchecked = nil
+		}
+	})
+	if err != nil || decided == nil {
+		return err
 	}
-	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
+	_, err = kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
 		ends := m.Doubt != nil && decided.Covers(*m.Doubt)
 		m.Doubt = nil
 		return ends
 	})
-	if err != nil {
-		return err
-	}
-	return k.Store.changeRewinds(ctx, func(all *Rewinds) {
-		if c := all.Changes[k.id]; c != nil && decided.Covers(c.Period) {
-			c.Unchecked = nil
-		}
-	})
+	return err
 }
 
 // Accept forgets the database's losses and doubts. It adds nothing to the losses, so it also works when they are too large.

@@ -17,6 +17,8 @@ const (
 	rewindRetention = 400 * 24 * time.Hour
 	// maxPeriods bounds the periods of one outbox. The oldest are joined, which can only find more clashes.
 	maxPeriods = 4
+	// maxLag is how long after a loss a subscriber may still handle a lost event whose id tells no time.
+	maxLag = 7 * 24 * time.Hour
 )
 
 // Rewinds is the one document about the databases of a mesh that may lack commits. It is apart from [Losses], which
@@ -29,6 +31,7 @@ type Rewinds struct {
 // A Rewind has the periods whose events an outbox has lost, or may have lost. Until is the last sign of the former
 // history, and NoticedAt comes before the first event of the new one.
 type Rewind struct {
+	Former     []string  `json:"former,omitempty"`    // the source ids under which it may have sent the lost events
 	Periods    []Period  `json:"periods,omitempty"`   // the oldest first
 	Proven     Period    `json:"proven,omitzero"`     // the latest in which commits are known to be lost
 	ReviewedAt time.Time `json:"reviewedAt,omitzero"` // when an operator last saw the vanished events
@@ -41,7 +44,11 @@ func (r *Rewind) Alarming() bool { return r.Proven.Until.After(r.ReviewedAt) }
 // The bounds are wide, since only an event without a row leaves its key to another.
 func (r *Rewind) MayHaveLost(written, handled time.Time) bool {
 	return r != nil && slices.ContainsFunc(r.Periods, func(p Period) bool {
-		return handled.After(p.Since.Add(-Margin)) && written.Before(p.NoticedAt.Add(Margin))
+		beforeEnd := written.Before(p.NoticedAt.Add(Margin))
+		if written.IsZero() {
+			beforeEnd = handled.Before(p.NoticedAt.Add(maxLag))
+		}
+		return beforeEnd && handled.After(p.Since.Add(-Margin))
 	})
 }
 
@@ -60,8 +67,9 @@ func (s Store) Rewinds(ctx context.Context) (all Rewinds, err error) {
 }
 
 // NoteRewind stores a period that an outbox may have lost. Its relay must do so before it sends another event.
-func (s Store) NoteRewind(ctx context.Context, source string, p Period, proven bool) error {
+func (s Store) NoteRewind(ctx context.Context, source string, former []string, p Period, proven bool) error {
 	return s.changeRewind(ctx, source, func(r *Rewind) {
+		r.Former = former
 		r.add(p)
 		switch {
 		case !proven:

@@ -55,6 +55,15 @@ func (all *Losses) unapproved() map[string]int64 {
 	return lowest
 }
 
+// UnknownTo returns the counter of an unapproved loss of the database that is newer than a standing, or 0. It may be that
+// of a clone.
+func (all *Losses) UnknownTo(s Standing) int64 {
+	if counter := all.unapproved()[s.database]; counter > s.lost {
+		return counter
+	}
+	return 0
+}
+
 // Waiting returns the losses whose readers wait for an approval, in a process that has this standing and lets them wait.
 // Any lost effect may concern a flow, since handlers start flows and write their events. An ordered subscriber is safe if
 // it has had no event from another outbox.

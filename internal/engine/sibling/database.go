@@ -3,6 +3,7 @@ package sibling
 import (
 	"context"
 	"errors"
+	"fmt"
 )
 
 // A Database supplies the connection on which a handler made with outbox.Handle runs its transaction. The runner waits
@@ -48,6 +49,9 @@ type RelayState struct {
 // ErrOutage marks the postponement of an event whose database failed before its handler was called. The message is
 // handed back, so that the row and the attempt's number stay as they are.
 var ErrOutage = errors.New("the handler cannot use its database")
+
+// ErrAwaitsRepair is the [ErrOutage] of a database that works, but may have gone back in time.
+var ErrAwaitsRepair = fmt.Errorf("%w: it may have gone back in time", ErrOutage)
 
 // A Connection is held for one run of a handler.
 type Connection interface {

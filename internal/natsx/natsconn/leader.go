@@ -98,7 +98,11 @@ func (g *JS) confirmNoConsumer(ctx context.Context, stream, name string, err err
 		return answer
 	}
 	// A name that nobody has shows how a true "not found" looks from here.
-	usual, control := g.askMetaLeader(ctx, stream, nuid.Next())
+	nobody := nuid.Next()
+	if !g.MayPublish(ctx, jsAPI+"CONSUMER.INFO."+stream+"."+nobody) { // a denial would also end the lookups beside this one
+		return err
+	}
+	usual, control := g.askMetaLeader(ctx, stream, nobody)
 	switch {
 	case isUnsupportedLevel(control): // one server behind a leaf node
 		return err

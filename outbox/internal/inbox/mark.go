@@ -29,7 +29,7 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 }
 
 // errAwaitsRepair hands an event back, as in an outage.
-var errAwaitsRepair = mesh.Postpone(outagePostponement, fmt.Errorf("%w: it may have gone back in time", sibling.ErrOutage))
+var errAwaitsRepair = mesh.Postpone(outagePostponement, sibling.ErrAwaitsRepair)
 
 // checkMark returns an error if the handler must wait for a repair. The transaction has inserted its notes.
 func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx]) error {

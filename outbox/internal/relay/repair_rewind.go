@@ -58,7 +58,7 @@ func (r *recovery) publishRewind(ctx context.Context, d *doubt, earlier dbCheckp
 		p.Until = latest(p.Until, own.position.Load().Asked)
 	}
 	p.Until = p.Until.UTC()
-	if err := r.marks().NoteRewind(ctx, r.sourceID, p, d.lost); err != nil {
+	if err := r.marks().NoteRewind(ctx, r.sourceID, r.formerSources, p, d.lost); err != nil {
 		return fmt.Errorf("store the period that the database has lost: %w", err)
 	}
 	return nil

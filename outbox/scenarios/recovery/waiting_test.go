@@ -138,6 +138,19 @@ func TestHandlersGoOnIfTheMarkCannotBeCompared(t *testing.T) {
 	})
 }
 
+func TestHandlersGoOnIfTheLossCannotBeNoted(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.billing.Mesh.Defaults.Release = "0.8"
+		s.shop.Relay(outbox.RelayConfig{})
+		s.lose(s.orderedSubscription())
+		exec(s.t, s.billing, `alter function mesh.raise_mark rename to out_of_reach`)
+		s.start(s.orderedSubscription())
+		s.write(s.shop, 1)
+		time.Sleep(30 * time.Second)
+		s.expectAmounts(1, 2, 6)
+	})
+}
+
 // The clone is a base backup, so it has its original's identity.
 func TestCloneWaitsAndDoesNotStopItsOriginal(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
