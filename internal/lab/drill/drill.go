@@ -84,6 +84,7 @@ type drill struct {
 	jobs             JobCounts
 	traces           TraceCounts
 	joined           []Joined
+	rewinds          []RewindCounts
 
 	namedFlows []NamedFlow // before their purge
 }
@@ -170,6 +171,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	defer stopWatching()
 	d.begun = time.Now()
 	stopSaying := d.logProgress(ctx)
+	stopAnswering := d.answerAlarms(ctx)
 	stopJobs := d.runJobs(ctx)
 	stopTraces := d.runTraces(ctx)
 	err = d.injectAll(ctx, Plan(d.cfg.Seed, d.cfg.Duration, d.cfg.Cluster, d.cfg.Kinds...))
@@ -182,6 +184,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	if err == nil {
 		err = errors.Join(d.checkJobs(ctx), d.checkTraces(ctx), d.checkBooks(ctx))
 	}
+	stopAnswering()
 	stopSaying()
 	if err != nil {
 		return report, err
@@ -199,6 +202,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	report.Commands = len(evidence.Commands)
 	report.CommandRepeats = evidence.repeats(workload.Executed)
 	report.Jobs, report.Traces = d.jobs, d.traces
+	report.Rewinds = d.rewinds
 	report.countFeatures(evidence)
 	report.Findings = slices.DeleteFunc(append(d.findings(), Judge(evidence)...), func(f Finding) bool {
 		return slices.Contains(d.cfg.Ignore, f.Rule)

@@ -29,6 +29,8 @@ func (d *drill) inject(ctx context.Context, f Fault) error {
 		d.servers.natsFaults.Lock()
 		defer d.servers.natsFaults.Unlock()
 		return d.injectNATSFault(ctx, f)
+	case f.Kind == Rewind:
+		return d.rewind(ctx, f)
 	case f.Target == postgresServer:
 		d.servers.postgresFaults.Lock()
 		defer d.servers.postgresFaults.Unlock()

@@ -32,6 +32,9 @@ const (
 	Truncate Kind = "truncate"
 	// Failover kills Postgres, and promotes a standby that lacks the handlers' work of the last Fault.For.
 	Failover Kind = "failover"
+	// Rewind sets the database of a small shop, or of its subscribers, back by at least Fault.For while their services run.
+	// It promotes a lagging standby, or with Fault.Hard restores a base backup.
+	Rewind Kind = "rewind"
 	// Replace stops one server of a cluster and removes its store. After Fault.For, the server restarts and catches up.
 	Replace Kind = "replace"
 	// Settings runs Postgres or a NATS server with the settings in Fault.Settings.
@@ -60,6 +63,8 @@ func (f Fault) String() string {
 		s += fmt.Sprintf(" by %s", f.Size)
 	}
 	switch {
+	case f.Kind == Rewind && f.Hard:
+		s += ", from a backup"
 	case f.Kind == Hold && f.Hard:
 		s += ", then roll back"
 	case f.Kind == Hold:
@@ -82,7 +87,7 @@ func (f Fault) String() string {
 
 // deck lists each kind as often as it is drawn, relative to the others. A plan uses about one deck in two minutes.
 var deck = []Kind{
-	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut,
+	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut, Rewind,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
 	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause, Isolate,
 }
@@ -162,6 +167,8 @@ func (k Kind) targets(cluster int) []string {
 		return append(natsServers(cluster), slices.Repeat([]string{postgresServer}, cluster)...)
 	case Replace:
 		return natsServers(cluster)
+	case Rewind:
+		return []string{shopDB, ledgerDB}
 	case Truncate, Failover:
 		return []string{postgresServer}
 	case Cut, Hang, Slow:
@@ -244,6 +251,9 @@ func draw(r *rand.Rand, kind Kind) Fault {
 		return (least + time.Duration(r.Int64N(int64(most-least)))).Round(time.Millisecond)
 	}
 	switch kind {
+	case Rewind:
+		f.For = length(time.Second, 4*time.Second, 10*time.Second)
+		return f
 	case Truncate:
 		f.For = length(time.Second, 4*time.Second, 10*time.Second)
 		f.AdvanceSeq = r.IntN(2) == 0

@@ -29,6 +29,7 @@ type Report struct {
 	Subscribers    []SubscriberCounts
 	Flows          FlowCounts
 	Traces         TraceCounts
+	Rewinds        []RewindCounts
 	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
 	Faults         map[Kind]int
 	Exits          []string  // processes that exited unexpectedly and were restarted
@@ -106,6 +107,9 @@ func (r Report) Write(w io.Writer) {
 	}
 	fmt.Fprintf(w, "soak: %s\n", r.Flows)
 	fmt.Fprintf(w, "soak: %d traces found the events of both databases, and %d said what they lacked\n", r.Traces.Complete, r.Traces.Partial)
+	for _, rewind := range r.Rewinds {
+		fmt.Fprintf(w, "soak: %s\n", rewind)
+	}
 	for _, stall := range r.Stalls {
 		fmt.Fprintf(w, "soak: %s\n", stall)
 	}
