@@ -35,6 +35,14 @@
 // The reference application, jetmesh/examples/platform/demo, runs alongside with its own database and relays. One
 // process acts as its customers and two run its handlers. At the end, its books must balance.
 //
+// # Going back in time
+//
+// The oracle assumes that no committed event vanishes. So each [Rewind] has a small mesh of its own, on the same NATS: a
+// shop that numbers its orders from a sequence, and a ledger with three transactional subscribers. One of the two
+// databases goes back while everything runs, and the drill then acts as the operator. See rewind.go and rewindrules.go.
+//
+// After a Failover, the drill runs `jetmesh recover` once the product says that a subscription waits. See operator.go.
+//
 // # Faults
 //
 // [Kind] lists the faults. Some need more explanation:

@@ -68,7 +68,7 @@ func (f Finding) String() string {
 // The drill adds its own findings: a fault that could not be ended (fault), a process that panicked (crash) or did not
 // exit in time (shutdown), a listing that lacked entries while a replica caught up (list), a bulk job that missed its
 // events or did not end (job), stalled work that doctor did not report (stall), and a trace that lacked the events of an
-// outbox without naming it (trace).
+// outbox without naming it (trace). A [Rewind] has rules of its own. See [rewindEvidence.judge].
 //
 // The count rule has exactly three exceptions:
 //
