@@ -251,6 +251,10 @@ func (d *drill) injectAll(ctx context.Context, plan []Fault) error {
 		d.faultCounts[f.Kind]++
 		d.mu.Unlock()
 		all.Go(func() {
+			if faultDomain(f.Target) == natsServer || f.Kind == Rewind { // first, so that the wait excuses nothing
+				d.servers.natsFaults.Lock()
+				defer d.servers.natsFaults.Unlock()
+			}
 			from := workload.Monotonic()
 			if err := d.inject(ctx, f); err != nil && ctx.Err() == nil {
 				d.addFinding(Finding{Rule: "fault", Text: fmt.Sprintf("%s: %v", f, err)})

@@ -15,7 +15,7 @@ import (
 
 // inject runs one fault from start to end. It returns an error if a process or server misbehaved, or if the drill
 // itself failed. A fault that is impossible at the moment, such as filling a stream that does not exist, is not an
-// error.
+// error. For a fault of NATS or a Rewind, the caller holds natsFaults.
 func (d *drill) inject(ctx context.Context, f Fault) error {
 	process, server, isLink := strings.Cut(f.Target, "/")
 	switch {
@@ -26,8 +26,6 @@ func (d *drill) inject(ctx context.Context, f Fault) error {
 	case isLink:
 		return d.injectNetworkFault(ctx, d.links[process+"/"+server], f)
 	case faultDomain(f.Target) == natsServer:
-		d.servers.natsFaults.Lock()
-		defer d.servers.natsFaults.Unlock()
 		return d.injectNATSFault(ctx, f)
 	case f.Kind == Rewind:
 		return d.rewind(ctx, f)

@@ -60,7 +60,7 @@ func (d *drill) answerAlarms(ctx context.Context) (stop func()) {
 	all.Go(func() {
 		for range retry.Every(ctx, alarmInterval) {
 			if waiting := d.awaitingRecover(ctx); waiting > 0 {
-				d.logf("%d subscriptions wait for recover", waiting)
+				d.logf("running recover; subscriptions that wait for it: %d", waiting)
 				d.recoverAll(ctx)
 			}
 		}

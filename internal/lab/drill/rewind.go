@@ -31,8 +31,6 @@ const (
 
 // rewind runs a Rewind in a new shop. NATS has no fault meanwhile, since the product needs it to notice a loss.
 func (d *drill) rewind(ctx context.Context, f Fault) error {
-	d.servers.natsFaults.Lock()
-	defer d.servers.natsFaults.Unlock()
 	name := fmt.Sprintf("shop%dx", f.At.Milliseconds()) // no such name begins with another
 	s := &shop{dir: filepath.Join(d.dir, name), jetmesh: d.jetmesh, natsURL: d.servers.natsURL(), prefix: name, replicas: d.cfg.Cluster}
 	e, err := s.rewind(ctx, f)
