@@ -89,7 +89,7 @@ func (d *drill) recoverAll(ctx context.Context) {
 	for _, database := range []string{eventsDB, secondDB, platformDB} {
 		t := terminal{d.jetmesh, serverVariables(d.servers.conductorURL(database), d.servers.natsURL()), filepath.Join(d.dir, "recover-"+database+".log")}
 		// Another fault may fail the command. The alarm then stays, and brings the next try.
-		if err := t.run(ctx, new(recoverResult), "recover", "--yes", "--wait", "1ms"); err != nil && ctx.Err() == nil {
+		if err := t.run(ctx, new(recoverResult), "recover", "--yes", "--wait", "0s"); err != nil && ctx.Err() == nil {
 			d.logf("database %s: %v", database, err)
 		}
 	}

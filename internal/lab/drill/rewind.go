@@ -35,9 +35,11 @@ func (d *drill) rewind(ctx context.Context, f Fault) error {
 	s := &shop{dir: filepath.Join(d.dir, name), jetmesh: d.jetmesh, natsURL: d.servers.natsURL(), prefix: name, replicas: d.cfg.Cluster}
 	e, err := s.rewind(ctx, f)
 	if err != nil {
+		d.logf("%s: %v", f.describeRewind(), err)
 		return err
 	}
 	counts, findings := e.judge()
+	d.logf("%s; %d things wrong", counts, len(findings))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.rewinds = append(d.rewinds, counts)
