@@ -14,10 +14,10 @@ import (
 // The fault Rewind, without the rest of the drill.
 func TestShopWithstandsRewinds(t *testing.T) {
 	t.Parallel()
-	testRewinds(t, Fault{Target: shopDB}, Fault{Target: ledgerDB, For: 3 * time.Second, Hard: true})
+	testRewinds(t, 1, Fault{Target: shopDB}, Fault{Target: ledgerDB, For: 3 * time.Second, Hard: true})
 }
 
-func testRewinds(t *testing.T, faults ...Fault) {
+func testRewinds(t *testing.T, cluster int, faults ...Fault) {
 	dir, err := os.MkdirTemp("", "jetmesh-rewind-")
 	if err != nil {
 		t.Fatal(err)
@@ -37,6 +37,7 @@ func testRewinds(t *testing.T, faults ...Fault) {
 		t.Fatal(err)
 	}
 	nats := &servers{natsConfig: filepath.Join(dir, "nats.conf")}
+	nats.topology.Replicas = cluster
 	t.Cleanup(nats.stop)
 	if err := nats.startNATS(t.Context(), dir); err != nil {
 		t.Fatal(err)
@@ -44,7 +45,7 @@ func testRewinds(t *testing.T, faults ...Fault) {
 	for _, f := range faults {
 		t.Run(f.Target, func(t *testing.T) {
 			t.Parallel()
-			s := &shop{dir: filepath.Join(dir, f.Target), jetmesh: jetmesh, natsURL: nats.natsURL(), prefix: "rewind" + f.Target, replicas: 1}
+			s := &shop{dir: filepath.Join(dir, f.Target), jetmesh: jetmesh, natsURL: nats.natsURL(), prefix: "rewind" + f.Target, replicas: cluster}
 			e, err := s.rewind(t.Context(), f)
 			if err != nil {
 				t.Fatal(err)

@@ -2,10 +2,14 @@
 
 package drill
 
-import "testing"
+import (
+	"testing"
 
-// The other way back for each database. The ledger's loss is so short that the mark alone seldom proves it.
+	"jetmesh/internal/testkit/natscluster"
+)
+
+// The other way back for each database, on a cluster. The ledger's loss is so short that the mark alone seldom proves it.
 func TestSoakShopWithstandsOtherRewinds(t *testing.T) {
 	t.Parallel()
-	testRewinds(t, Fault{Target: shopDB, Hard: true}, Fault{Target: ledgerDB})
+	testRewinds(t, natscluster.Size, Fault{Target: shopDB, Hard: true}, Fault{Target: ledgerDB})
 }
