@@ -24,7 +24,7 @@ func (w *world) hasFollowUps() bool { return w.history.has("script=" + followUpS
 func startFollowUps(w *world) {
 	if w.hasFollowUps() {
 		must(w.restorable.pool.Exec(call(), `create table ledger (mark text not null)`))
-		w.addProcess("relay-gamma1", w.restorable.runRelay)
+		w.relayRestorable()
 	}
 }
 

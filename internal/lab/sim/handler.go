@@ -97,6 +97,11 @@ func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route
 					return err
 				}
 			}
+			if d.Data.Script == billScript && reader == "orders" && i.world.hasShop() {
+				if _, err := box.Write(ctx, tx, billOf(d.Data.Mark)); err != nil {
+					return err
+				}
+			}
 			return insert(ctx, tx, reader, d.Data.Mark, d.Data.Edited, 1, time.Now())
 		})
 	}

@@ -84,7 +84,7 @@ func (w *world) newInstance(name string) *instance {
 		dial := cfg.ConnConfig.DialFunc
 		cfg.MaxConns = int32(i.settings.poolSize())
 		cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-			if w.postgresDown.Load() {
+			if w.postgresDown.Load() || db.down.Load() {
 				return nil, errUnreachable
 			}
 			return i.wire.dial(postgresProtocol, func() (net.Conn, error) { return dial(ctx, network, address) })

@@ -46,6 +46,9 @@ func (w *world) waits(f *facts, r *reader, e *event) string {
 			return "waits behind " + other.Mark + ", which " + why
 		}
 	}
+	if w.standsStill(r) {
+		return awaitsRepair
+	}
 	if owner := w.reader(r.consumer()); owner != nil && owner != r && len(f.effectsOf(owner.name, e.Mark)) == 0 {
 		return w.waits(f, owner, e) // the event may not be in the stream yet
 	}

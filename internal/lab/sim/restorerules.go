@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/recovery"
 )
 
@@ -18,6 +19,7 @@ import (
 const (
 	restoredCause = "subscription_restored"
 	restoredCheck = "subscription.restored"
+	awaitsRepair  = "waits for a repair" // as the overview and doctor say
 
 	alarmWithin  = time.Minute // of a subscriber's return
 	reopenWithin = time.Minute // of a recover
@@ -57,18 +59,59 @@ func (w *world) waitsForRecover(r *reader, e *event) string {
 }
 
 // mayBeOvertaken reports whether newer events may have had their effects before a lost one. After a late recover, one of
-// the reports must say so before the repair is complete.
+// the reports must say so before the repair is complete. A reader that must wait has no such excuse.
 func (w *world) mayBeOvertaken(f *facts, r *reader, e *event) bool {
 	return w.mayStayLost(r, e) || w.lostInOrBefore(r, e, func(l *loss) bool {
-		return l.isLate(f.launches) && (!l.closed || slices.Contains(l.outOfOrder, r.name))
+		return w.mayLoseOrder(f, l, r) && (!l.closed || slices.Contains(l.outOfOrder, r.name))
 	})
 }
 
-// isLate reports whether a process has started between the restore and recover.
-func (l *loss) isLate(launches []serviceStart) bool {
-	return slices.ContainsFunc(launches, func(s serviceStart) bool {
-		return !s.began.Before(l.at) && (l.awaitsRecover() || s.began.Before(l.recovered))
+// unrepaired returns the span from the restore to recover.
+func (l *loss) unrepaired() span { return span{from: l.at, to: l.recovered} }
+
+// processes lists the settings of the handlers' processes that have run between the restore and recover.
+func (l *loss) processes(f *facts) []settings {
+	list := slices.Clone(l.running)
+	for _, s := range f.launches {
+		if !s.began.Before(l.at) && (l.awaitsRecover() || s.began.Before(l.recovered)) {
+			list = append(list, s.settings)
+		}
+	}
+	return list
+}
+
+func (w *world) mayLoseOrder(f *facts, l *loss, r *reader) bool {
+	return len(l.processes(f)) > 0 && !w.mustWait(f, l, r)
+}
+
+// mustWait reports whether a reader is ordered, has lost marked work, and runs only with the defaults until recover. If a
+// fault keeps a process from comparing the mark, its handlers go on.
+func (w *world) mustWait(f *facts, l *loss, r *reader) bool {
+	until, processes := cmp.Or(l.recovered, time.Now()), l.processes(f)
+	waits := len(processes) > 0 && !slices.ContainsFunc(processes, func(s settings) bool { return !s.hasDefaults() || !s.runs(r) })
+	cutOff := w.mayLackLogins(r, l.at, until) || slices.ContainsFunc(w.troublesOf("handler"), func(s span) bool {
+		return s.accident && !s.to.Equal(s.from) && s.overlaps(l.at, until) // a kill takes no time
 	})
+	return waits && !cutOff && !r.orderedSince.IsZero() && r.orderedSince.Before(l.at) && slices.Contains(l.alarmed(), r)
+}
+
+// runs reports whether a process has the reader's handlers.
+func (s settings) runs(r *reader) bool { return r.name != "orders" || s["owner"] != "absent" }
+
+// standstills lists the spans in which a reader may wait for recover. Only an ordered one with the defaults does.
+func (w *world) standstills(f *facts, r *reader) (list []span) {
+	for _, l := range w.losses() {
+		if w.isRestorable(r.name) && w.isOrdered(r) && slices.ContainsFunc(l.processes(f), settings.hasDefaults) {
+			list = append(list, l.unrepaired())
+		}
+	}
+	return list
+}
+
+// standsStill reports whether all processes of a reader may wait for recover now. One without the defaults takes over.
+func (w *world) standsStill(r *reader) bool {
+	goesOn := slices.ContainsFunc(w.instances("handler"), func(i *instance) bool { return !i.settings.hasDefaults() && i.settings.runs(r) })
+	return w.isRestorable(r.name) && w.isOrdered(r) && !goesOn && slices.ContainsFunc(w.losses(), (*loss).awaitsRecover)
 }
 
 // repairsOf lists the spans in which a consumer's events may wait for a recovery, or behind the rows that it has reopened.
@@ -87,7 +130,8 @@ func (w *world) waitsForRepairs(r *reader, e *event) []span {
 }
 
 func (w *world) isRepairing(consumer string, since time.Time) bool {
-	return slices.ContainsFunc(w.repairsOf(consumer), func(s span) bool { return s.overlaps(since, time.Now()) })
+	spans := append(w.repairsOf(consumer), w.standstills(w.observe(), w.reader(consumer))...)
+	return slices.ContainsFunc(spans, func(s span) bool { return s.overlaps(since, time.Now()) })
 }
 
 // mayBeReopened reports whether a recovery may have made a row pending whose event has had its effect.
@@ -100,7 +144,7 @@ func checkAlarms(w *world, f *facts) {
 	for _, l := range filter(w.losses(), func(l *loss) bool { return l.tries == 0 }) {
 		for _, r := range l.alarmed() {
 			w.checks("silent", false, restoredCause, r.name, l.at)
-			silent := w.whoIsSilent(f, r)
+			silent := w.whoIsSilent(f, r, w.mustWait(f, l, r))
 			if silent == "" {
 				continue
 			}
@@ -109,6 +153,21 @@ func checkAlarms(w *world, f *facts) {
 				w.fail("silent", silent, "%s", text)
 			}
 			f.expect("silent", silent, "%s", text)
+		}
+	}
+}
+
+// checkStandstills: the overview and doctor name each reader whose events have no other reason to wait than recover.
+func checkStandstills(w *world, f *facts) {
+	for _, r := range filter(w.readers, w.standsStill) {
+		waiting := filter(w.events, func(e *event) bool {
+			return w.duty(f, r, e) == shall && len(f.effectsOf(r.name, e.Mark)) == 0 && w.waits(f, r, e) == awaitsRepair
+		})
+		if !w.checks("silent", len(waiting) == 0, awaitsRepair, r.name) {
+			continue
+		}
+		if silent := w.whoIsSilent(f, r, true); silent != "" {
+			f.expect("silent", silent, "%s has not handled %s since a restore, but it does not say that it waits", r.name, waiting[0].Mark)
 		}
 	}
 }
@@ -137,34 +196,44 @@ func (l *loss) alarmed() (list []*reader) {
 // isOverdue reports whether the subscriber has been back for a minute without trouble.
 func (w *world) isOverdue(f *facts, l *loss, r *reader) bool {
 	since := time.Now().Add(-alarmWithin)
-	back := slices.ContainsFunc(f.launches, func(s serviceStart) bool { return !s.began.Before(l.at) && s.began.Before(since) })
+	back := len(l.running) > 0 && l.at.Before(since) ||
+		slices.ContainsFunc(f.launches, func(s serviceStart) bool { return !s.began.Before(l.at) && s.began.Before(since) })
 	away := slices.ContainsFunc(w.vacancies("handler"), func(s span) bool { return s.overlaps(since, time.Now()) })
 	hit := w.hit(slices.MaxFunc([]time.Time{since.Add(-aftermath), l.at}, time.Time.Compare), time.Now(), "handler") // the restore's own kill is no excuse
 	return back && !away && !hit && !w.delayed(since, time.Now(), "admin-alpha") && !w.mayLackLogins(r, since, time.Now())
 }
 
-// whoIsSilent returns "" if both the overview and doctor call a reader restored.
-func (w *world) whoIsSilent(f *facts, r *reader) string {
+// whoIsSilent returns "" if both the overview and doctor call a reader restored, and say so if it waits.
+func (w *world) whoIsSilent(f *facts, r *reader, waits bool) string {
+	tells := func(text string) bool { return !waits || strings.Contains(text, awaitsRepair) }
 	overview, _ := w.admin(w.databases[0]).GetOverview(call()) // without an answer, it names nothing
 	if !slices.ContainsFunc(overview.Causes, func(c client.Cause) bool {
-		return c.ErrorCode == restoredCause && c.Subscription == r.subscription && c.NeedsPerson
+		return c.ErrorCode == restoredCause && c.Subscription == r.subscription && c.NeedsPerson && tells(c.Text)
 	}) {
 		return "overview"
 	}
 	if !slices.ContainsFunc(f.findings(), func(found doctor.Finding) bool {
-		return found.Check == restoredCheck && found.Subject == r.subscription
+		return found.Check == restoredCheck && found.Subject == r.subscription && tells(found.Found)
 	}) {
 		return "doctor"
 	}
 	return ""
 }
 
-// checkNoAlarm holds in every history: only a subscription whose database was restored is called restored.
+// checkNoAlarm holds in every history: only a database that was restored is called restored, and only an ordered subscription
+// with the defaults is said to wait.
 func checkNoAlarm(w *world, overview client.Overview) {
 	w.checks("false-alarm", false, restoredCause)
 	for _, c := range overview.Causes {
 		if c.ErrorCode == restoredCause && (len(w.losses()) == 0 || !w.isRestorable(c.Subscription)) {
 			w.fail("false-alarm", "overview", "the database of %s was not restored, but it says: %s", c.Subscription, c.Text)
+		}
+		r := w.reader(c.Subscription)
+		if c.ErrorCode == restoredCause && strings.Contains(c.Text, awaitsRepair) && r != nil && len(w.standstills(w.observe(), r)) == 0 {
+			w.fail("false-alarm", "overview", "%s must go on after a restore, but it says: %s", c.Subscription, c.Text)
+		}
+		if (c.ErrorCode == rewoundCause || c.ErrorCode == action.CodeClash) && len(w.losses()) == 0 {
+			w.fail("false-alarm", "overview", "no outbox was restored, but it says: %s", c.Text)
 		}
 	}
 }
@@ -189,14 +258,13 @@ func (w *world) checkNeeded(report recovery.Report) {
 }
 
 // checkReport: a report is not complete while a lost effect is missing, and does not call the order lost if recover has
-// always come first.
+// always come first, or if the reader had to wait for it.
 func (w *world) checkReport(report recovery.Report) {
 	w.log.Info().Bool("needed", report.Needed()).Bool("reopened", report.Reopened()).Bool("complete", report.Complete()).Msg("recover reports")
 	f, open := w.observe(), filter(w.losses(), func(l *loss) bool { return !l.closed })
-	mayBeLate := slices.ContainsFunc(w.losses(), func(l *loss) bool { return !l.provable || l.isLate(f.launches) })
 	for _, r := range filter(w.readers, func(r *reader) bool { return report.OutOfOrder(r.subscription) }) {
-		if !mayBeLate {
-			w.fail("disagree", "recover", "no process has run between a restore and recover, but it calls %s out of order", r.name)
+		if !slices.ContainsFunc(w.losses(), func(l *loss) bool { return !l.provable || w.mayLoseOrder(f, l, r) }) {
+			w.fail("disagree", "recover", "%s had no reason to run between a restore and recover, but it calls it out of order", r.name)
 		}
 		for _, l := range open {
 			l.outOfOrder = append(l.outOfOrder, r.name)

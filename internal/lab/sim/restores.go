@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,29 +15,32 @@ import (
 )
 
 // restores gives orders and report a database of their own, and sets it back to a backup. That database has no admin server,
-// and has a relay only for [followUpScript]. The other handlers keep theirs, which loses nothing.
+// and has a relay only for [followUpScript] and [clashes]. The other handlers keep theirs, which loses nothing.
 var restores = feature{
 	name: "restores",
 	// These take away the rows or marks that a recovery needs, or end a loss in another way.
 	excludes: []string{"erasure", "nats-wipes", "moves", "refills", "rebuilds", "resets"},
 	words: map[string]string{
+		"restoring":     "by=_ by=kill by=sessions by=sessions",
+		"server":        "_ standby",
 		"steps-recover": "operator:state operator:read operator:sql relay:state relay:commit relay:sql relay:event handler:state handler:read handler:ack",
 	},
 	ops: []op{
 		{"backup", 2, backUp},
-		{"restore by={||kill}; {recover|recover|wait 1s}; bring-back", 2, restore},
+		{"restore {restoring} onto={server}; {recover|recover|wait 1s}; bring-back", 2, restore},
 		{"replay-follow-ups", 0, replayFollowUps},
 		{"bring-back", 1, func(w *world, _ line) bool { return w.bringBack() }},
 		{"recover watch={||5s|1m}", 2, func(w *world, l line) bool { return w.recoverLosses(duration(l.arg("watch"))) }},
 	},
 	situations: []situation{
-		{name: "restored", lines: "{emit}; wait {10ms|3s}; backup; {emit}; {emit} in=beta; {emit}; wait {300ms|6s|6s}; restore by={|kill}; {emit}; ...; bring-back"},
-		{name: "unrecovered", lines: "backup; {emit}; {emit} in=beta; wait {6s|70s}; restore by={|kill}; {emit}; bring-back; wait {10ms|3s|65s}"},
+		{name: "restored", lines: "{emit}; wait {10ms|3s}; backup; {emit}; {emit} in=beta; {emit}; wait {300ms|6s|6s}; restore {restoring} onto={server}; {emit}; ...; bring-back"},
+		{name: "unrecovered", lines: "backup; {emit}; {emit} in=beta; wait {6s|70s}; restore {restoring} onto={server}; {emit}; bring-back; wait {10ms|3s|65s}"},
+		{name: "overtaking", needs: "ordering", lines: "backup; {emit}; {emit}; wait {300ms|6s|6s}; restore by=sessions onto={server}; {emit}; wait {10ms|3s|20s}; {emit}"},
 		{name: "outdated", needs: "retention", lines: "backup; {emit}; idle {55s|100s|130s}; {emit}; wait 6s; restore; ...; bring-back"},
-		{name: "backed-up", lines: "backup; {emit}; {emit}; wait 3s; ...; restore by={|kill}; {emit}; recover; bring-back"},
+		{name: "backed-up", lines: "backup; {emit}; {emit}; wait 3s; ...; restore {restoring} onto={server}; {emit}; recover; bring-back"},
 	},
 	next: map[string]string{
-		"restored": "recover recover recover burst", "unrecovered": "recover", "outdated": "recover",
+		"restored": "recover recover recover burst", "unrecovered": "recover", "outdated": "recover", "overtaking": "recover recover restart kill adopt burst",
 		"backed-up": "retrying exhausted running lagging paused unrelayed flood idle recurring scheduled",
 		"recover":   "bring-back bring-back burst kill restart recover skip restore", "bring-back": "burst recover kill",
 		"retrying": "backup restore", "exhausted": "backup restore", "running": "backup restore", "lagging": "backup restore",
@@ -69,18 +73,23 @@ var restores = feature{
 	},
 	atRest: func(w *world, f *facts) {
 		checkFollowUps(w, f)
+		checkStandstills(w, f)
 		checkRecovered(w, f)
 	},
 	finish: checkLosses,
 }
 
 type restoreState struct {
-	backup  map[string][]string // the rows of each table
-	stopped []string            // the processes that wait for the line bring-back
+	backup  *backup
+	stopped []string // the processes that wait for the line bring-back
 	losses  []*loss
 	repairs []*span // from a recover until a report is complete
+}
 
-	backupMarked bool // otherwise the backup cannot be told from a new copy of the template
+type backup struct {
+	rows      map[string][]string // by table
+	sequences string              // as JSON
+	marked    bool                // otherwise it cannot be told from a new copy of the template
 }
 
 // A loss is what one restore has taken, which may be nothing.
@@ -88,6 +97,7 @@ type loss struct {
 	replaces []*loss // the earlier ones whose repair was not complete
 	at       time.Time
 	effects  []lostEffect
+	running  []settings // of the handlers' processes that have outlived it
 	// provable says that the product can know of the loss. It cannot if a kill came before the mark was raised.
 	provable bool
 	asked    bool // a line has checked its alarm
@@ -117,44 +127,70 @@ func (w *world) isRestorable(reader string) bool {
 	return w.restorable != nil && (reader == "orders" || reader == "report" || reader == followUp.Consumer)
 }
 
+// relayRestorable gives the restored database a relay.
+func (w *world) relayRestorable() {
+	if name := "relay-" + w.restorable.name + "1"; w.process(name) == nil {
+		w.addProcess(name, w.restorable.runRelay)
+	}
+}
+
 // backUp reads all tables in one snapshot, while the handlers work.
 func backUp(w *world, _ line) bool {
-	ctx, backup := call(), map[string][]string{}
+	ctx, b := call(), &backup{rows: map[string][]string{}}
 	check(pgx.BeginTxFunc(ctx, w.restorable.pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
 		tables, _ := tx.Query(ctx, `select schemaname || '.' || tablename from pg_tables where schemaname in ('mesh', 'public')`)
 		for _, table := range must(pgx.CollectRows(tables, pgx.RowTo[string])) {
 			rows, _ := tx.Query(ctx, `select t::text from `+table+` t`)
-			backup[table] = must(pgx.CollectRows(rows, pgx.RowTo[string]))
+			b.rows[table] = must(pgx.CollectRows(rows, pgx.RowTo[string]))
 		}
-		return tx.QueryRow(ctx, `select exists (select from mesh.mark where raised_at is not null)`).Scan(&stateOf[restoreState](w).backupMarked)
+		return tx.QueryRow(ctx, `select exists (select from mesh.mark where raised_at is not null),
+			(select json_object_agg(schemaname || '.' || sequencename, last_value)::text from pg_sequences where schemaname in ('mesh', 'public'))`,
+		).Scan(&b.marked, &b.sequences)
 	}))
-	stateOf[restoreState](w).backup = backup
+	stateOf[restoreState](w).backup = b
 	return false
 }
 
 // restore ends the database's processes, and puts the latest backup back. The database keeps its identity, as after a base
-// backup. The processes stay down until a line starts them.
+// backup. The processes stay down until a line starts them. With by=sessions they keep running, and connect again.
 func restore(w *world, l line) bool {
 	state, db := stateOf[restoreState](w), w.restorable
 	if state.backup == nil {
 		return false
 	}
-	for _, i := range slices.Concat(w.instances("handler"), w.instances("relay-"+db.name)) {
-		if p := w.process(i.name); l.arg("by") == "kill" || !w.stop(p) {
-			w.kill(p)
+	if l.arg("by") != "sessions" {
+		for _, i := range slices.Concat(w.instances("handler"), w.instances("relay-"+db.name)) {
+			if p := w.process(i.name); l.arg("by") == "kill" || !w.stop(p) {
+				w.kill(p)
+			}
+			state.stopped = append(state.stopped, i.name)
 		}
-		state.stopped = append(state.stopped, i.name)
 	}
+	db.down.Store(true)
+	defer db.down.Store(false)
 	time.Sleep(10 * time.Millisecond)
 	db.endSessions()
 
 	w.adoptOccurrences(false) // their effects may be lost too
 	before := w.observe()
+	w.noteSentOrders()
 	db.putBack(state.backup)
+	// Only a new timeline tells a relay of a short loss, since the WAL position does not go back here.
+	newServer := l.arg("onto") == "standby" || w.hasShop()
+	if newServer {
+		db.changeServer(len(state.losses) + 1)
+	}
 	after, loss := w.observe(), &loss{at: time.Now(), replaces: filter(state.losses, func(l *loss) bool { return !l.closed })}
+	w.noteLostOrders(loss)
+	for _, i := range w.instances("handler") {
+		loss.running = append(loss.running, i.settings)
+	}
+	for _, r := range filter(w.readers, func(r *reader) bool { return w.isRestorable(r.name) && len(loss.running) > 0 }) {
+		r.holdUp().endIn(reconnectWithin)
+	}
 	for _, x := range before.effects {
 		if len(after.effectsOf(x.Reader, x.Mark)) == 0 {
-			lost := w.describeLost(before, x)
+			lost := w.describeLost(before, x, l.arg("by") == "sessions", newServer)
 			loss.effects = append(loss.effects, lost)
 			loss.provable = loss.provable || lost.marked
 			w.log.Info().Bool("marked", lost.marked).Bool("acked", lost.acked).Msgf("the restore takes %s from %s", x.Mark, x.Reader)
@@ -173,24 +209,43 @@ func (db *database) endSessions() {
 		where datname = current_database() and backend_type = 'client backend' and pid <> pg_backend_pid() and application_name <> 'faketime'`))
 }
 
-func (db *database) putBack(backup map[string][]string) {
+func (db *database) putBack(b *backup) {
 	ctx := call()
 	check(pgx.BeginFunc(ctx, db.pool, func(tx pgx.Tx) error {
 		must(tx.Exec(ctx, `set local session_replication_role = replica`)) // no trigger fires
-		for table, rows := range backup {
+		for table, rows := range b.rows {
 			must(tx.Exec(ctx, `delete from `+table))
 			if len(rows) > 0 {
 				must(tx.Exec(ctx, `insert into `+table+` overriding system value select * from unnest($1::text[]::`+table+`[])`, rows))
 			}
 		}
-		return nil
+		_, err := tx.Exec(ctx, `select setval(key, coalesce(value::bigint, 1), value is not null) from json_each_text($1::text::json)`, b.sequences)
+		return err
 	}))
 }
+
+// changeServer makes the database look as if it ran on another server, with a timeline of its own. n counts the restores.
+func (db *database) changeServer(n int) {
+	must(db.pool.Exec(call(), fmt.Sprintf(`
+		do $$ begin
+			if to_regproc('first_start_time') is null then
+				alter function pg_catalog.pg_postmaster_start_time() rename to first_start_time;
+				alter function pg_catalog.pg_walfile_name(pg_lsn) rename to first_walfile_name;
+			end if;
+		end $$;
+		create or replace function pg_catalog.pg_postmaster_start_time() returns timestamptz language sql stable
+			return first_start_time() + interval '%d s';
+		create or replace function pg_catalog.pg_walfile_name(pg_lsn) returns text language sql
+			return '%08X' || substr(first_walfile_name($1), 9)`, n, n+1)))
+}
+
+// reconnectWithin is how long a handler may wait after its session has ended.
+const reconnectWithin = 2 * time.Second
 
 // markWithin is how long after its work a process has certainly raised the mark, and copied it to NATS.
 const markWithin = 4 * time.Second
 
-func (w *world) describeLost(f *facts, x effect) lostEffect {
+func (w *world) describeLost(f *facts, x effect, keepsRunning, newServer bool) lostEffect {
 	lost := lostEffect{reader: w.reader(x.Reader), event: w.event(x.Mark)}
 	runs := filter(f.runsOf(x.Reader, x.Mark), func(r run) bool { return !r.began.After(x.At) && !r.ended.Before(x.At) })
 	if len(runs) > 0 { // or its process was killed at that moment
@@ -198,7 +253,12 @@ func (w *world) describeLost(f *facts, x effect) lostEffect {
 		committed := slices.MaxFunc([]time.Time{r.ended, r.batchEnded}, time.Time.Compare)
 		from, to := committed.Add(-patience), committed.Add(markWithin)
 		lost.acked = !w.hit(from, to, r.process)
-		lost.marked = lost.acked && stateOf[restoreState](w).backupMarked && !w.mayLackLogins(lost.reader, from, to)
+		lost.marked = lost.acked && stateOf[restoreState](w).backup.marked && !w.mayLackLogins(lost.reader, from, to)
+		if keepsRunning && (to.After(time.Now()) || w.mayLackConnection(from, to)) {
+			// On another server, a process that lives on looks for the notes of its unmarked work.
+			mayDie := w.history.has("by=kill") || slices.ContainsFunc(w.features, func(f *feature) bool { return f.fault })
+			lost.marked = lost.marked && newServer && !mayDie
+		}
 	}
 	if !lost.acked {
 		const dispatched = `select exists (select from mesh.outbox where consumer = $1 and trace_id = $2 and status = 'dispatched')`
@@ -237,6 +297,14 @@ func (w *world) recoverLosses(watch time.Duration) bool {
 		}
 		w.checkNeeded(found)
 		w.checkReport(found)
+		vanished, err := recovery.FindVanished(ctx, op, found.WentBackTo)
+		if err != nil {
+			return err
+		}
+		w.checkVanished(vanished)
+		if err := recovery.NoteVanished(ctx, op, vanished); err != nil {
+			return err
+		}
 		started, err = recovery.Start(ctx, op, recovery.Options{})
 		return err
 	})
@@ -268,7 +336,12 @@ func (w *world) acceptPurged() {
 
 // inspect reads a report on connections that know no faults.
 func (w *world) inspect(db *database) (recovery.Report, error) {
-	nc := w.nats.Conn()
-	defer nc.Close()
-	return recovery.Inspect(call(), outbox.Operator{DB: db.pool, Mesh: must(mesh.New(nc, mesh.Config{}))}, recovery.Options{})
+	op := w.observer(db)
+	defer op.Mesh.Conn().Close()
+	return recovery.Inspect(call(), op, recovery.Options{})
+}
+
+// observer returns an operator whose connections know no faults. The caller closes the one to NATS.
+func (w *world) observer(db *database) outbox.Operator {
+	return outbox.Operator{DB: db.pool, Mesh: must(mesh.New(w.nats.Conn(), mesh.Config{}))}
 }

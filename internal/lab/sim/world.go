@@ -57,6 +57,7 @@ func (s settings) duration(name string) time.Duration { return duration(s[name])
 type database struct {
 	name string
 	pool *pgxpool.Pool // knows no faults
+	down atomic.Bool   // the processes cannot connect to it
 }
 
 // Template prepares the databases of a world.
