@@ -73,7 +73,7 @@ func (s *survey) ownVerdict(ctx context.Context, o *findings, previous *sharedVe
 			continue
 		}
 		seen := s.conditions.since("overview "+p.Key, s.now)
-		p.Early = s.now.Sub(seen) < unhealthyAfter
+		p.Early = !c.Lasting && s.now.Sub(seen) < unhealthyAfter
 		p.Since = cmp.Or(c.Since, seen).UTC()
 		add(sharedProblem{problem: p, MeshWide: c.MeshWide, Stale: c.Doubtful})
 	}

@@ -18,6 +18,7 @@ type receiver struct {
 	delivered     uint64              // the last stream sequence that it, or its queue, has got
 	endpoint      *endpoints.Endpoint // nil for a subscription
 	transactional map[string]bool     // as marks.Reader.Types; nil if it has no transactional handler
+	loss          *marks.Loss         // of its own database; usually nil
 }
 
 // receivers are listed by consumer.
@@ -28,7 +29,12 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 	if err != nil {
 		return nil, err
 	}
-	runs, err := newSurvey(op).keeper.Runs(ctx)
+	s := newSurvey(op)
+	runs, err := s.keeper.Runs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	losses, err := s.store.Losses(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +54,8 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 			continue
 		}
 		for _, consumer := range sub.Consumers {
-			r := receiver{name: sub.Name, delivered: sub.Durable.Delivered}
+			reader := marks.Reader{Subscription: sub.Name, Consumer: consumer, Tap: sub.Kind == mesh.KindTap}
+			r := receiver{name: sub.Name, delivered: sub.Durable.Delivered, loss: losses.Find(reader.Key())}
 			if consumer == command.BridgeConsumer { // a command's id comes from its key
 				r.transactional = map[string]bool{mesh.AnyType: true}
 			} else if run := latest[[2]string{sub.Name, consumer}]; !run.EndedBefore(sub.Durable.AckedAt) {
@@ -87,6 +94,16 @@ func (r *receiver) title() string {
 // gets reports whether a message of the receiver's consumer is meant for it.
 func (r *receiver) gets(e *VanishedEvent) bool {
 	return r.endpoint == nil || r.endpoint.Wants(e.event) && (r.endpoint.Owner || !r.endpoint.CreatedAt.After(e.SentAt))
+}
+
+// lacks reports whether the receiver's database has lost a vanished event's effect, or its repair has skipped the event.
+func (r *receiver) lacks(e *VanishedEvent) bool {
+	l := r.loss
+	if l == nil || e.SentAt.Before(l.Since) {
+		return false
+	}
+	p := l.Parts[e.event.Source]
+	return p != nil && (p.Proven && !e.SentAt.After(l.Until) || p.Reopened != nil && p.Reopened.Fence.Covers(e.seq, e.SentAt))
 }
 
 // dropsRepeats reports whether the receiver recognises an event of a type by its key, or has no handler for it.

@@ -155,7 +155,7 @@ func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
 		}
 		if s.wentBackToo(l, source) {
 			row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("Outbox %s was restored too, to about %s, and cannot send its vanished events again. "+
-				"Their effects may be gone here, although `jetmesh recover` on that database lists them as delivered.", name, stamp(s.rewinds[source].Since)))
+				"Their effects may be missing here: `jetmesh recover` on that database lists them.", name, stamp(s.rewinds[source].Since)))
 		}
 		if problem := s.problemOf(l, source, name); problem != "" && !slices.Contains(row.NotRepaired, problem) {
 			row.NotRepaired = append(row.NotRepaired, problem)

@@ -116,6 +116,8 @@ func (s *survey) storeRewind(ctx context.Context, r rewind) error {
 // wentBackToo reports whether another outbox has itself lost events whose effects a loss may have taken.
 func (s *survey) wentBackToo(l *marks.Loss, source string) bool {
 	r, found := s.rewinds[source]
-	overlaps := r.Since.Before(l.Until) && r.Until.After(l.Since)
-	return found && overlaps && l.Parts[source].Proven && !slices.Contains(s.mark.Sources, source)
+	p := l.Parts[source]
+	lost := p.Proven && r.Since.Before(l.Until)
+	skipped := p.Reopened != nil && r.Since.Before(p.Reopened.Fence.At) // an ordered owner awaits those events from their rows
+	return found && (lost || skipped) && r.Until.After(l.Since) && !slices.Contains(s.mark.Sources, source)
 }

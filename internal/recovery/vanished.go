@@ -72,6 +72,8 @@ type VanishedEvent struct {
 	// Subscriptions by whether the message was delivered to them. A delivery does not prove a success.
 	DeliveredTo []string `json:"deliveredTo,omitempty"`
 	WaitsFor    []string `json:"waitsFor,omitempty"`
+	// MissingAt has those whose databases went back too, and have lost the effect, or have skipped the event in their repair.
+	MissingAt []string `json:"missingAt,omitempty"`
 
 	event *mesh.Event // only until it is listed
 	seq   uint64
@@ -247,6 +249,9 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 			e.DeliveredTo = append(e.DeliveredTo, r.name)
 		} else {
 			e.WaitsFor = append(e.WaitsFor, r.name)
+		}
+		if r.lacks(&e) {
+			e.MissingAt = append(e.MissingAt, r.name)
 		}
 		if r.endpoint != nil {
 			v.Endpoints[r.name] = r.endpoint.Name

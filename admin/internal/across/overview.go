@@ -127,7 +127,7 @@ func meshCauses(all parts[client.Overview], from part[client.Overview]) []client
 			continue
 		}
 		if i := slices.IndexFunc(all, func(p part[client.Overview]) bool { return c.Source != "" && p.Outbox.Source == c.Source }); i >= 0 {
-			if all[i].body != nil {
+			if all[i].body != nil && c.ErrorCode != overview.OutboxRestored { // only one outbox's list of the mesh's causes is taken
 				continue
 			}
 			c.Outbox = all[i].Outbox.Name

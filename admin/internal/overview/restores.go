@@ -14,8 +14,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// outboxRestored is the errorCode of a cause about an outbox that has lost commits.
-const outboxRestored = "outbox_restored"
+// OutboxRestored is the errorCode of a cause about an outbox that has lost commits.
+const OutboxRestored = "outbox_restored"
 
 // rewindCauses covers all outboxes of the mesh, since some have no admin server.
 func rewindCauses(snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []client.Cause) {
@@ -25,7 +25,7 @@ func rewindCauses(snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []cli
 			name = snap.Outboxes[i].Name
 		}
 		causes = append(causes, client.Cause{
-			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: outboxRestored, NeedsPerson: true, Source: o.Source, Since: o.NoticedAt.UTC(),
+			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: OutboxRestored, NeedsPerson: true, Source: o.Source, Since: o.NoticedAt.UTC(),
 			Text: fmt.Sprintf("Outbox %s %s.", cmp.Or(name, o.Source), o.Evidence()), Remedy: sentence(subhealth.RewoundRemedy), Command: "recover",
 		})
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/flows/flowstate"
 )
 
@@ -174,7 +175,8 @@ func alertCause(c *client.Cause, condition string, process lasterror.Report, own
 		MeshWide: !IsOfOutbox(c) || slices.Contains(meshWide, condition), OfWebhooks: process.Role == lasterror.Webhook,
 		Type: cmp.Or(c.EventType, c.FlowName), Text: c.Text, Remedy: c.Remedy, Command: c.Command, Count: c.Count, Since: c.Since,
 	}
-	if condition == outboxRestored {
+	to.Lasting = condition == OutboxRestored || condition == action.CodeClash
+	if condition == OutboxRestored {
 		to.Subject = c.Source
 		to.Name = "outbox " + c.Source
 	}

@@ -14,6 +14,7 @@ type Cause struct {
 	Subject   string // the subscriber, flow or role that it is about, if any
 	Name      string // shown in place of Subject, if that is an id
 	MeshWide  bool   // the admin servers of all outboxes find it
+	Lasting   bool   // it does not end by itself, so it alerts at once
 	Doubtful  bool   // it rests on old facts, or may follow from another cause: it opens no incident, and resolves none
 
 	// Unless lists sources of alerts. The cause is left to one of them while that has a problem with the cause's outbox

@@ -29,7 +29,7 @@ func NewProcess(instance string) string { return instance + runSeparator + uuid.
 type Change struct {
 	Period
 	Counter       int64    `json:"counter"`                 // the last one on the former server
-	Subscriptions []string `json:"subscriptions,omitempty"` // those that handle the events of other outboxes
+	Subscriptions []string `json:"subscriptions,omitempty"` // those that a repair would concern
 	Unchecked     []string `json:"unchecked,omitempty"`     // the processes that have not looked for their last effects
 }
 

@@ -11,8 +11,8 @@
 // looks for their notes when it finds another server. A missing note proves a loss too. A process that has died cannot
 // look, and then the [Change] of server raises an alarm as a doubt.
 //
-// The events of the database's own outbox need no repair, since their rows went back too. But those that it had sent
-// have vanished, and their keys may be used again. Its relay stores that period as a [Rewind].
+// The events of the database's own outbox need a repair only to keep their order, since their rows went back too. But those
+// that it had sent have vanished, and their keys may be used again. Its relay stores that period as a [Rewind].
 //
 // # Waiting
 //

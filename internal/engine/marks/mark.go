@@ -64,6 +64,7 @@ type Reader struct {
 	Subscription string `json:"subscription"`
 	Consumer     string `json:"consumer"`
 	Tap          bool   `json:"tap,omitempty"`
+	CanWait      bool   `json:"canWait,omitempty"` // its process stops it until a loss is repaired
 	// Types says for each handler's event type, which may be AnyType, whether the handler is transactional.
 	Types map[string]bool `json:"types"`
 }
@@ -98,7 +99,6 @@ type Work struct {
 
 	Effects  []Effect // in the order of their commits
 	Unlisted bool     // there were more effects than a process remembers
-	CanWait  bool     // the process stops the reader until a loss is repaired
 }
 
 // A Keeper compares and raises the mark of one database. Only one goroutine may use it.
@@ -224,9 +224,11 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 	return list
 }
 
-// needsRepair is false for the events of the database's own outbox, whose rows went back too.
+// needsRepair is usually false for the events of the database's own outbox, whose rows went back too. Its relay sends those
+// again by itself, but behind the messages that NATS still has. Only a repair's fence keeps their order.
 func (c *comparison) needsRepair(r *Reader, source string) bool {
-	return r.Tap || !slices.Contains(c.row.Sources, source)
+	keepsOrder := r.CanWait && !r.IsFlow()
+	return r.Tap || keepsOrder || !slices.Contains(c.row.Sources, source)
 }
 
 var errReadOnly = errors.New("the database is read-only: connect to the primary")

@@ -66,7 +66,7 @@ func (all *Losses) UnknownTo(s Standing) int64 {
 
 // Waiting returns the losses whose readers wait for an approval, in a process that has this standing and lets them wait.
 // Any lost effect may concern a flow, since handlers start flows and write their events. An ordered subscriber is safe if
-// it has had no event from another outbox.
+// it has had no event yet.
 func (all *Losses) Waiting(s Standing) (list []*Loss) {
 	if counter := all.unapproved()[s.database]; counter == 0 || counter > s.lost {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -278,5 +279,53 @@ func TestUndoneFlowDoesNotEndAsDoneWhileRecoverIsLate(t *testing.T) {
 		requireNoError(f.t, repair.RemindFlows(f.t.Context(), op, f.vanished(time.Time{})))
 		f.recover(repair.Options{})
 		f.expectEnd("undone", "reserve release")
+	})
+}
+
+// At the backup, the relay has yet to send two events. It sends them, and a later one, before the restore.
+func TestOrderedSubscriberOfItsOwnOutboxKeepsItsOrder(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop = s.billing
+		s.billing.Mesh.Defaults.Release = "0.8"
+		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
+		s.start(s.orderedSubscription())
+		s.handle(1)
+		stopRelay()
+		s.write(s.shop, 2)
+		backup := takeSnapshot(s.t, s.billing, slices.Concat(outboxTables, restoredTables)...)
+		s.shop.Relay(outbox.RelayConfig{})
+		s.handle(1)
+		backup.putBack()
+		s.written--
+		s.write(s.shop, 3)
+		time.Sleep(time.Minute)
+		s.recover(repair.Options{})
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Errorf("got %+v, want a complete repair", got)
+		}
+		s.expectEntries(true)
+	})
+}
+
+func TestVanishedEventsThatARepairSkipsAreNamed(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.billing.Mesh.Defaults.Release = "0.8"
+		s.shop.Relay(outbox.RelayConfig{})
+		s.lose(s.orderedSubscription())
+		s.start(s.orderedSubscription())
+		time.Sleep(2 * time.Minute)
+		backup := takeSnapshot(s.t, s.shop, outboxTables...)
+		s.write(s.shop, 2)
+		time.Sleep(5 * time.Second)
+		backup.putBack()
+		time.Sleep(10 * time.Second)
+		s.recover(repair.Options{})
+		s.expectNotRepaired(s.awaitEnd(), "restored too")
+		s.expectAmounts(1, 2, 3, 4, 5)
+		v, err := repair.FindVanished(s.t.Context(), s.shopOperator(), time.Time{})
+		requireNoError(s.t, err)
+		if v.Count != 2 || slices.ContainsFunc(v.Events, func(e repair.VanishedEvent) bool { return !slices.Equal(e.MissingAt, []string{"billing"}) }) {
+			s.t.Errorf("got %+v, want two events that billing lacks", v.Events)
+		}
 	})
 }

@@ -53,7 +53,7 @@ func (c *recoverCall) printPlan(w io.Writer) {
 
 func (c *recoverCall) printPlannedResends(w io.Writer) {
 	if slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return s.State == recovery.Lost }) {
-		say(w, "This database went back in time, and has lost effects of other outboxes' events.")
+		say(w, "This database went back in time, and has lost the effects of events.")
 	} else {
 		say(w, "This database was restored or has changed servers. No effect is known to be lost, but the last seconds are in doubt.")
 	}
@@ -70,6 +70,10 @@ func (c *recoverCall) printPlannedResends(w io.Writer) {
 		t.Row(nameOf(s), s.State, operate.Time(s.Since), operate.Time(s.Until), strings.Join(s.Outboxes, ", "))
 	}
 	_ = t.Flush()
+	if doubted := orderedInDoubt(c.report); len(doubted) > 0 {
+		say(w, "If these ordered subscribers did lose effects, those come back after newer events, and this command cannot tell: %s. "+
+			"Check their aggregates of that time.", listOf(doubted))
+	}
 	if len(waiting) > 0 {
 		say(w, "These handle no events until you approve the repair, or give --accept: %s.", listOf(waiting))
 	}
@@ -82,6 +86,15 @@ func (c *recoverCall) printPlannedResends(w io.Writer) {
 	if err := c.report.Refusal; err != nil {
 		say(w, "This repair would be refused, because %v.", err)
 	}
+}
+
+func orderedInDoubt(r recovery.Report) (subscriptions []string) {
+	for _, s := range r.Subscribers {
+		if s.Ordered && s.State == recovery.InDoubt && !s.Waits {
+			subscriptions = append(subscriptions, s.Subscription)
+		}
+	}
+	return subscriptions
 }
 
 // listOf sorts names, and shortens a long list.
@@ -203,9 +216,17 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		t.Terminal(operate.Whole("SENT"), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 20), operate.Whole("KEY").Optional(2),
 			operate.Cut("DELIVERED TO", 12), operate.Cut("WAITS FOR", 9).Optional(1))
 		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
-			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, receiversOf(v, e.DeliveredTo), receiversOf(v, e.WaitsFor))
+			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, receiversOf(v, e.DeliveredTo, e.MissingAt), receiversOf(v, e.WaitsFor, e.MissingAt))
 		}
 		_ = t.Flush()
+		var lacking []string
+		for _, e := range gone {
+			lacking = append(lacking, e.MissingAt...)
+		}
+		if len(lacking) > 0 {
+			say(w, "These subscribers went back in time too: %s. The table leaves them out where they have lost a vanished event's effect, "+
+				"or where their repair skips the event. With -o json, missingAt names them.", listOf(lacking))
+		}
 	}
 	if v.Count > maxPrintedVanished {
 		say(w, "These are the latest. With -o json, it lists up to %s. Save that list before NATS trims the messages.", quantity.Number(recovery.MaxListed))
@@ -228,7 +249,7 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		say(w, "Lost events that were not sent yet, such as scheduled and held ones, cannot be listed.")
 	}
 	if v.KeysReused > 0 {
-		say(w, "New events have taken the keys of %s, with other payloads. A transactional handler reports each as a clash, "+
+		say(w, "New events have taken the keys of %s, with other payloads. Where the aggregate is the same too, a transactional handler reports a clash, "+
 			"unless a process of 0.7 has handled either event. With -o json, keyReusedBy names them.", quantity.Grouped(v.KeysReused, "lost message"))
 	}
 	if len(v.MayDropNew) > 0 {
@@ -271,9 +292,12 @@ func (c *recoverCall) printClashes(w io.Writer) {
 	}
 }
 
-func receiversOf(v recovery.Vanished, subscriptions []string) string {
+func receiversOf(v recovery.Vanished, subscriptions, except []string) string {
 	var names []string
 	for _, name := range subscriptions {
+		if slices.Contains(except, name) {
+			continue
+		}
 		if endpoint, found := v.Endpoints[name]; found {
 			name = "endpoint " + endpoint
 		}
