@@ -47,6 +47,7 @@ type FlowEffect struct {
 type NamedFlow struct {
 	ID      string
 	Flagged bool
+	MovedAt time.Time // its last move before the failover, which a late answer puts after its end; 1970 if unknown
 }
 
 // A LeftFlow is a flow that was not purged.
@@ -73,7 +74,8 @@ const (
 func (d *drill) purgeFlows(ctx context.Context) (err error) {
 	d.namedFlows, err = queryAll[NamedFlow](ctx, d, `
 		with due as (update mesh.scheduled set not_before = now() where id in (`+purgeTimers+`))
-		select `+flowName+`, problem is not null and state <> 'dead' from mesh.flow where failover_at is not null or problem = 'mismatch'`)
+		select `+flowName+`, problem is not null and state <> 'dead', case when since <= failover_at then since else 'epoch' end
+		from mesh.flow where failover_at is not null or problem = 'mismatch'`)
 	return err
 }
 
@@ -102,9 +104,9 @@ func (o *oracle) checkFlows() (counts FlowCounts) {
 	for _, effect := range o.e.Flows.Effects {
 		effects[effect.ID] = append(effects[effect.ID], effect)
 	}
-	named, flagged := map[string]bool{}, map[string]bool{}
+	named, flagged := map[string]*NamedFlow{}, map[string]bool{}
 	for _, f := range o.e.Flows.Named {
-		named[f.ID] = true
+		named[f.ID] = &f
 		flagged[f.ID] = flagged[f.ID] || f.Flagged
 	}
 	counts.Named = len(named)
@@ -126,7 +128,7 @@ func (o *oracle) checkFlows() (counts FlowCounts) {
 		o.addFinding("flow-start", "", "%s ended, and was never committed", id)
 	}
 	for id := range effects {
-		if named[id] && len(o.e.Failovers) > 0 { // its start was lost
+		if named[id] != nil && len(o.e.Failovers) > 0 { // its start was lost
 			counts.Torn++
 		} else {
 			o.addFinding("flow-start", "", "%s had effects, and was never committed", id)
@@ -135,7 +137,8 @@ func (o *oracle) checkFlows() (counts FlowCounts) {
 	return counts
 }
 
-func (o *oracle) checkFlow(f StartedFlow, end FlowEnd, effects []FlowEffect, named bool, counts *FlowCounts) {
+func (o *oracle) checkFlow(f StartedFlow, end FlowEnd, effects []FlowEffect, naming *NamedFlow, counts *FlowCounts) {
+	named := naming != nil
 	canFinish := f.Trouble == "" || f.Trouble == workload.DoneFails
 	if end.Done {
 		counts.Done++
@@ -154,7 +157,11 @@ func (o *oracle) checkFlow(f StartedFlow, end FlowEnd, effects []FlowEffect, nam
 	if failedOver {
 		counts.FailedOver++
 	}
-	near := inFlightDuring(o.e.Failovers, Row{CreatedAt: f.StartedAt.Add(-nearFailover), UpdatedAt: end.At.Add(nearFailover)})
+	lastMove := end.At
+	if named && naming.MovedAt.After(lastMove) {
+		lastMove = naming.MovedAt
+	}
+	near := inFlightDuring(o.e.Failovers, Row{CreatedAt: f.StartedAt.Add(-nearFailover), UpdatedAt: lastMove.Add(nearFailover)})
 	if named && !near && !inFlightDuring(o.e.Recoveries, Row{CreatedAt: f.StartedAt, UpdatedAt: end.At}) {
 		o.addFinding("flow-named", "", "%s is named, but was open from %s to %s, far from any failover", f.ID, f.StartedAt.Format(time.TimeOnly), end.At.Format(time.TimeOnly))
 	}

@@ -62,6 +62,22 @@ func TestOracleFindsTornFlows(t *testing.T) {
 	}
 }
 
+func TestOracleLetsAFailoverNameAFlowThatALateAnswerMoved(t *testing.T) {
+	t.Parallel()
+	ended := time.Now()
+	failover := ended.Add(time.Minute)
+	for movedAt, want := range map[time.Time]bool{ended: true, failover.Add(-time.Second): false} {
+		e := Evidence{Failovers: []span{{failover, failover}}, Flows: FlowEvidence{
+			Started: []StartedFlow{{ID: "f", StartedAt: ended}},
+			Ends:    []FlowEnd{{ID: "f", At: ended}},
+			Named:   []NamedFlow{{ID: "f", MovedAt: movedAt}},
+		}}
+		if got := slices.ContainsFunc(Judge(e), func(f Finding) bool { return f.Rule == "flow-named" }); got != want {
+			t.Errorf("moved %s before the failover: got a finding: %t, want %t", failover.Sub(movedAt), got, want)
+		}
+	}
+}
+
 func TestTraceMustNameWhatItLacks(t *testing.T) {
 	t.Parallel()
 	c := crossing{events: [2]string{"a", "b"}, sources: [2]string{"first", "second"}}
