@@ -35,7 +35,7 @@ func Example() {
 			return cards.Refund(ctx, k.String())
 		},
 	}
-	x := must(saga.New(saga.Config{Defaults: mesh.Defaults{Release: "0.7"}, Pool: db, Service: "shop", Actions: saga.Actions{charge}}))
+	x := must(saga.New(saga.Config{Defaults: mesh.Defaults{Release: "0.8"}, Pool: db, Service: "shop", Actions: saga.Actions{charge}}))
 	go x.Run(ctx) // undoes the sagas of crashed processes
 
 	o := new(Order)

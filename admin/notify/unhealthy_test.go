@@ -53,3 +53,23 @@ func TestCauseOfTheOverviewAlertsUntilItIsKnownToHaveEnded(t *testing.T) {
 	current.Partial = false
 	awaitAlert(t, n, c, hook, "Resolved: ")
 }
+
+func TestCauseThatDoesNotEndByItselfAlertsWithoutTheUsualWait(t *testing.T) {
+	t.Parallel()
+	env, hook, c := meshtest.New(t), newReceiver(t, nil), new(clock)
+	current := verdict.Verdict{Causes: []verdict.Cause{{Condition: "passing", Text: "It may pass."}, {Condition: "lasting", Text: "It stays.", Lasting: true}}}
+	cfg := notify.Config{Mesh: meshOn(t, env.NC), DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}
+	n, _ := start(t, cfg, c.drive, func(n *notify.Notifier) {
+		n.AlertOn(func(context.Context) verdict.Verdict { return current })
+	})
+	create(t, n, notify.Rule{Source: notify.SourceOutboxUnhealthy, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
+	for range 3 {
+		c.skip(time.Minute)
+		again(t, n.Survey)
+	}
+	calm(t, cfg.Mesh, n)
+	alerts := slices.CompactFunc(hook.alerts(), func(a, b notify.Alert) bool { return a.ID == b.ID })
+	if len(alerts) != 1 || !strings.Contains(alerts[0].Text(), "It stays.") {
+		t.Errorf("got the alerts %+v, want only that of the lasting cause", alerts)
+	}
+}

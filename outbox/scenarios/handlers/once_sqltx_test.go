@@ -45,7 +45,7 @@ func TestOnceSQLCommitsNothingAfterItsContextEnds(t *testing.T) {
 		pool := driver.On(t, env)
 		begin := func(ctx context.Context) (inbox.Transaction[*sql.Tx], error) {
 			tx, err := sqltx.OnPool(ctx, pool)
-			return inbox.SQL[*sql.Tx]{Tx: tx}, err
+			return &inbox.SQL[*sql.Tx]{Tx: tx}, err
 		}
 		db := &inbox.DB[*sql.Tx]{Schema: "mesh", Begin: begin, Explain: func(err error) error { return err }}
 		db.Bind(mesh.Subscription{})
