@@ -49,6 +49,6 @@ begin
     end loop;
 end $$;
 
-drop function if exists {{schema}}.read_notes(text, text, json);
+drop function if exists {{schema}}.read_notes(text, text, json), {{schema}}.check_inbox();
 alter table {{schema}}.mark drop column if exists server, drop column if exists lost;
 alter table {{schema}}.inbox drop column if exists digest;

@@ -18,7 +18,17 @@ begin
         from json_array_elements(wanted) with ordinality w (note, place));
 end $$;
 
-grant execute on function {{schema}}.read_notes(text, text, json) to public;
+-- pg_restore makes the indexes after it has loaded the rows. Until then, handlers would work on empty tables.
+create or replace function {{schema}}.check_inbox() returns boolean language plpgsql stable set search_path = pg_catalog, pg_temp as $$
+begin
+    if not exists (select from pg_index where indrelid = '{{schema}}.inbox'::regclass and indisunique) then
+        raise object_not_in_prerequisite_state using
+            message = 'table {{schema}}.inbox lacks its primary key: wait until the restore has ended, or repeat it if it has failed';
+    end if;
+    return true;
+end $$;
+
+grant execute on function {{schema}}.read_notes(text, text, json), {{schema}}.check_inbox() to public;
 
 do $$
 declare

@@ -129,7 +129,8 @@ func (k *Keeper) compare(ctx context.Context) (c comparison, err error) {
 				return c, err
 			}
 		}
-		const query = `select {{schema}}.read_mark()::text, current_setting('transaction_read_only')::bool`
+		// A database that is still being restored would look new, and get a second mark.
+		const query = `select {{schema}}.read_mark()::text, current_setting('transaction_read_only')::bool where {{schema}}.check_inbox()`
 		var text string
 		if err := k.DB.QueryRow(ctx, query, nil, &text, &c.readOnly); err != nil {
 			return c, fmt.Errorf("read the mark: %w", err)

@@ -224,7 +224,7 @@ const insertNotes = `with noted as (
 	select $1, $2, n.event_type, n.key, n.id, n.aggregate, nullif(n.digest, '')::bigint
 	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[], $6::text::bigint[], $7::text::text[])
 		with ordinality as n (event_type, key, id, aggregate, digest, place)
-	where (select ` + commitsDurably + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
+	where (select ` + commitsDurably + ` and ` + isRestored + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
 select (select count(*) from noted), ` + insertionSQL
 
 // insertTogether inserts the notes, which share a subscription and a consumer, with one statement.

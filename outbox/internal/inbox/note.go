@@ -105,10 +105,12 @@ func (n Note) report(ctx context.Context, inserted bool) {
 const (
 	// commitsDurably is a condition that is always true. Postgres sets it up faster than a WITH query.
 	commitsDurably = `(` + readcommitted.DurableCommitSQL + `) is distinct from ''`
+	// isRestored fails while pg_restore is still loading the database. The key's usual name spares the call.
+	isRestored = `(to_regclass('{{schema}}.inbox_pkey') is not null or {{schema}}.check_inbox())`
 	// insertNote blocks while another open transaction has recorded the same action.
 	insertNote = `
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate, digest)
-select $1, $2, $3, $4, $5::uuid, $6::text::bigint, nullif($7::text, '')::bigint where ` + commitsDurably + `
+select $1, $2, $3, $4, $5::uuid, $6::text::bigint, nullif($7::text, '')::bigint where ` + commitsDurably + ` and ` + isRestored + `
 on conflict do nothing`
 	selectHome = `select {{schema}}.home(), current_database()::text`
 )

@@ -27,7 +27,10 @@ const (
 
 // refusals are the SQLSTATEs with which a database refuses every note: it is read-only or full, a grant is missing, or
 // the database, schema, table, column or function does not exist.
-var refusals = []string{pgerrcode.ReadOnlySQLTransaction, pgerrcode.DiskFull, pgerrcode.InsufficientPrivilege, pgerrcode.InvalidCatalogName, pgerrcode.InvalidSchemaName, pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn, pgerrcode.UndefinedFunction}
+var refusals = []string{
+	pgerrcode.ReadOnlySQLTransaction, pgerrcode.DiskFull, pgerrcode.InsufficientPrivilege, pgerrcode.InvalidCatalogName, pgerrcode.InvalidSchemaName,
+	pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn, pgerrcode.UndefinedFunction, pgerrcode.ObjectNotInPrerequisiteState,
+}
 
 // errWithdrawn ends an attempt that has waited for its note, which a hung handler held.
 var errWithdrawn = mesh.Postpone(outagePostponement, fmt.Errorf("%w, because an operator has intervened", sibling.ErrNotCalled))

@@ -324,8 +324,8 @@ func TestVanishedEventsThatARepairSkipsAreNamed(t *testing.T) {
 		s.expectAmounts(1, 2, 3, 4, 5)
 		v, err := repair.FindVanished(s.t.Context(), s.shopOperator(), time.Time{})
 		requireNoError(s.t, err)
-		if v.Count != 2 || slices.ContainsFunc(v.Events, func(e repair.VanishedEvent) bool { return !slices.Equal(e.MissingAt, []string{"billing"}) }) {
-			s.t.Errorf("got %+v, want two events that billing lacks", v.Events)
+		if v.Count != 2 || slices.ContainsFunc(v.Events, func(e repair.VanishedEvent) bool { return !slices.Equal(e.UncertainAt, []string{"billing"}) }) {
+			s.t.Errorf("got %+v, want two events that billing may lack", v.Events)
 		}
 	})
 }
