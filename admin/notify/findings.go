@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/quantity"
@@ -164,6 +165,9 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 		p.Sample = samples[g.Sample]
 		p.Link = s.link(filter, "failures")
 		p.Advice = "fix the cause, then replay or skip the events.\njetmesh events replay --exhausted --subscriber " + g.Consumer
+		if g.ErrorCode == action.CodeClash {
+			p.Advice = "compare each event with the lost one that had its key, then replay or skip it.\njetmesh recover"
+		}
 		f.Problems = append(f.Problems, p)
 	}
 	return nil

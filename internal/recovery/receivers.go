@@ -96,14 +96,14 @@ func (r *receiver) gets(e *VanishedEvent) bool {
 	return r.endpoint == nil || r.endpoint.Wants(e.event) && (r.endpoint.Owner || !r.endpoint.CreatedAt.After(e.SentAt))
 }
 
-// lacks reports whether the receiver's database has lost a vanished event's effect, or its repair has skipped the event.
-func (r *receiver) lacks(e *VanishedEvent) bool {
-	l := r.loss
-	if l == nil || e.SentAt.Before(l.Since) {
+// mayLack reports whether the receiver's database may have lost a vanished event's effect, or its repair may have skipped
+// the event. An event from before the lost period counts too, since it may have waited in a backlog.
+func (r *receiver) mayLack(e *VanishedEvent) bool {
+	if r.loss == nil {
 		return false
 	}
-	p := l.Parts[e.event.Source]
-	return p != nil && (p.Proven && !e.SentAt.After(l.Until) || p.Reopened != nil && p.Reopened.Fence.Covers(e.seq, e.SentAt))
+	p := r.loss.Parts[e.event.Source]
+	return p != nil && (!e.SentAt.After(r.loss.NoticedAt) || p.Reopened != nil && p.Reopened.Fence.Covers(e.seq, e.SentAt))
 }
 
 // dropsRepeats reports whether the receiver recognises an event of a type by its key, or has no handler for it.

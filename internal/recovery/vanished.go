@@ -72,8 +72,8 @@ type VanishedEvent struct {
 	// Subscriptions by whether the message was delivered to them. A delivery does not prove a success.
 	DeliveredTo []string `json:"deliveredTo,omitempty"`
 	WaitsFor    []string `json:"waitsFor,omitempty"`
-	// MissingAt has those whose databases went back too, and have lost the effect, or have skipped the event in their repair.
-	MissingAt []string `json:"missingAt,omitempty"`
+	// UncertainAt has those whose databases went back too. Only their own tables show whether they have the effect.
+	UncertainAt []string `json:"uncertainAt,omitempty"`
 
 	event *mesh.Event // only until it is listed
 	seq   uint64
@@ -250,8 +250,8 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		} else {
 			e.WaitsFor = append(e.WaitsFor, r.name)
 		}
-		if r.lacks(&e) {
-			e.MissingAt = append(e.MissingAt, r.name)
+		if r.mayLack(&e) {
+			e.UncertainAt = append(e.UncertainAt, r.name)
 		}
 		if r.endpoint != nil {
 			v.Endpoints[r.name] = r.endpoint.Name

@@ -216,16 +216,16 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		t.Terminal(operate.Whole("SENT"), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 20), operate.Whole("KEY").Optional(2),
 			operate.Cut("DELIVERED TO", 12), operate.Cut("WAITS FOR", 9).Optional(1))
 		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
-			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, receiversOf(v, e.DeliveredTo, e.MissingAt), receiversOf(v, e.WaitsFor, e.MissingAt))
+			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, receiversOf(v, e.DeliveredTo, e.UncertainAt), receiversOf(v, e.WaitsFor, e.UncertainAt))
 		}
 		_ = t.Flush()
-		var lacking []string
+		var uncertain []string
 		for _, e := range gone {
-			lacking = append(lacking, e.MissingAt...)
+			uncertain = append(uncertain, e.UncertainAt...)
 		}
-		if len(lacking) > 0 {
-			say(w, "These subscribers went back in time too: %s. The table leaves them out where they have lost a vanished event's effect, "+
-				"or where their repair skips the event. With -o json, missingAt names them.", listOf(lacking))
+		if len(uncertain) > 0 {
+			say(w, "These subscribers went back in time too: %s. They may lack the effect of an event that has a question mark, "+
+				"so look in their tables before you cancel anything. With -o json, uncertainAt names them.", listOf(uncertain))
 		}
 	}
 	if v.Count > maxPrintedVanished {
@@ -292,11 +292,11 @@ func (c *recoverCall) printClashes(w io.Writer) {
 	}
 }
 
-func receiversOf(v recovery.Vanished, subscriptions, except []string) string {
+func receiversOf(v recovery.Vanished, subscriptions, uncertain []string) string {
 	var names []string
 	for _, name := range subscriptions {
-		if slices.Contains(except, name) {
-			continue
+		if slices.Contains(uncertain, name) {
+			name += "?"
 		}
 		if endpoint, found := v.Endpoints[name]; found {
 			name = "endpoint " + endpoint
