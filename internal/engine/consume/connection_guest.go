@@ -22,13 +22,15 @@ func (g *ShareGuest) Await(ctx context.Context) (done func(), err error) {
 		g.users--
 		m.left = g.users == 0
 	}
-	if !m.await(ctx) {
-		m.change(leave)
+	t := m.await(ctx, nil)
+	if t == nil {
+		m.share.change(leave)
 		return nil, ctx.Err()
 	}
+	m.share.change(t.beginLocked)
 	return func() {
-		m.change(func() {
-			m.endTurnLocked(0)
+		m.share.change(func() {
+			t.endLocked()
 			leave()
 		})
 	}, nil
@@ -40,7 +42,7 @@ func (g *ShareGuest) join() *shareMember {
 	if g.users == 0 {
 		share := cmp.Or(shares.byPool[g.Pool], &poolShare{pool: g.Pool, connections: g.Connections})
 		shares.byPool[g.Pool] = share
-		g.member = &shareMember{share: share, guest: true, lastTurn: share.turns}
+		g.member = &shareMember{share: share, guest: true}
 		share.members = append(share.members, g.member)
 	}
 	g.users++

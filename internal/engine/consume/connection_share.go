@@ -16,26 +16,24 @@ type poolShare struct {
 	pool        any
 	connections int
 	reserved    int // by the members with a Concurrency
-	held        int
 	members     []*shareMember
-	turns       uint64
 	connecting  []sibling.Database // have their turn, and wait for the pool
+
+	waiting, running []*shareTurn  // the oldest first
+	clock            time.Duration // the front of the queue, where a party that was idle joins
 }
 
 // A shareMember is one subscription's use of a [poolShare].
 type shareMember struct {
 	share    *poolShare
-	reserved int // if positive, the member takes no turns
-	held     int
-	waiting  []chan struct{}
-	lastTurn uint64
+	name     string // of the subscription; "" for a guest
+	reserved int    // if positive, the member takes no turns
 	left     bool
 	guest    bool // see [ShareGuest]
 
-	ended        pace      // by the turns that have ended
-	movedAt      time.Time // when it last ended a turn, or began its only one
-	doubtedUntil time.Time // until then, a quick turn does not make up for a slow one
-	keptSince    time.Time // see keepPlaceLocked
+	turns           int // that wait or run
+	hasRun          bool
+	failing, others party // the calls of its failing tenants, and the rest
 }
 
 // shares belongs to the process, because several meshes may use one pool. Its mutex guards all shares and members.
@@ -79,7 +77,7 @@ func (s *Subscription) joinSharesLocked() (members []*shareMember) {
 		if byPool[pool] == nil {
 			share := cmp.Or(shares.byPool[pool], &poolShare{pool: pool, connections: connections})
 			shares.byPool[pool] = share
-			m := &shareMember{share: share, ended: unknownPace}
+			m := &shareMember{share: share, name: s.Name}
 			if s.SetsConcurrency {
 				m.reserved = s.limitedCalls()
 			}
@@ -116,166 +114,46 @@ func (s *Subscription) fitSharesLocked() {
 	}
 }
 
-func (m *shareMember) competesWith(other *shareMember) bool {
-	return other != m && other.reserved == 0 && !other.left && !other.guest
-}
+// competes reports whether a connection may be kept for the member.
+func (m *shareMember) competes() bool { return m.reserved == 0 && !m.left && !m.guest }
+
+func (m *shareMember) competesWith(other *shareMember) bool { return other != m && other.competes() }
+
+// held is as of the last [poolShare.countLocked].
+func (m *shareMember) held() int { return m.failing.held + m.others.held }
 
 func (p *poolShare) sizeLocked() int { return threeQuarters(p.connections - p.reserved) }
 
 // updateLocked hands out the free connections. A member that has left stays until its hung handlers have returned.
 func (p *poolShare) updateLocked() {
-	p.members = slices.DeleteFunc(p.members, func(m *shareMember) bool { return m.left && m.held+len(m.waiting) == 0 })
+	p.members = slices.DeleteFunc(p.members, func(m *shareMember) bool { return m.left && m.turns == 0 })
 	if len(p.members) == 0 && shares.byPool[p.pool] == p {
 		delete(shares.byPool, p.pool)
 	}
-	for m := p.nextLocked(); m != nil; m = p.nextLocked() {
-		m.beginTurnLocked()
-		close(popFront(&m.waiting))
-	}
+	p.grantLocked()
 }
 
-// nextLocked returns the waiting member that holds the fewest connections, or nil if none may have one.
-func (p *poolShare) nextLocked() (next *shareMember) {
-	free := p.sizeLocked() - p.held
-	if free <= 0 {
-		return nil
-	}
-	for _, m := range p.members {
-		isAhead := next == nil || m.held < next.held || m.held == next.held && m.lastTurn < next.lastTurn
-		if len(m.waiting) > 0 && isAhead && (free > 1 || !p.keepsLastFromLocked(m)) {
-			next = m
-		}
-	}
-	return next
-}
-
-// keepsLastFromLocked reports whether the last free connection is kept for a member that has none, so that hanging calls
-// do not stop that member. It is kept from m if m has one already. It is also kept if m is slower, and slower members
-// have one: together they always get one.
-func (p *poolShare) keepsLastFromLocked(m *shareMember) bool {
-	best, worstHolder := slowPace, quickPace
-	for _, other := range p.members {
-		switch {
-		case other.held > 0:
-			worstHolder = max(worstHolder, other.pace())
-		case !m.competesWith(other):
-		case m.held > 0:
-			return true
-		default:
-			best = min(best, other.pace())
-		}
-	}
-	return best < min(m.pace(), worstHolder)
-}
-
-// A pace says how likely a member is to keep its next connection for long.
-type pace int
-
-const (
-	quickPace   pace = iota
-	unknownPace      // it has had no turn yet, or both slow and quick ones lately
-	slowPace
-)
-
-const (
-	slowTurn = 5 * time.Second
-	// slowMemory times its length is how long a slow turn is remembered. A handler may call out for only some events.
-	slowMemory = 10
-)
-
-func (m *shareMember) pace() pace {
-	if m.guest || m.held > 0 && time.Since(m.movedAt) >= slowTurn {
-		return slowPace
-	}
-	return m.ended
-}
-
-func (m *shareMember) beginTurnLocked() {
-	if m.held == 0 {
-		m.movedAt = time.Now()
-	}
-	m.held++
-	m.share.held++
-	m.share.turns++
-	m.lastTurn = m.share.turns
-}
-
-func (m *shareMember) endTurnLocked(took time.Duration) {
-	m.held--
-	m.share.held--
-	m.movedAt = time.Now()
-	switch {
-	case m.guest:
-	case took >= slowTurn:
-		m.ended = slowPace
-		m.doubtedUntil = m.movedAt.Add(slowMemory * took)
-	case m.movedAt.Before(m.doubtedUntil):
-		m.ended = unknownPace
-		m.keepPlaceLocked()
-	default:
-		m.ended = quickPace
-	}
-}
-
-// keepPlaceLocked lets a doubted member's quick turns count as one, for up to slowTurn. It does not get the last
-// connection, and would otherwise wait a Timeout for each event.
-func (m *shareMember) keepPlaceLocked() {
-	if m.keptSince.IsZero() {
-		m.keptSince = m.movedAt
-	}
-	if m.movedAt.Sub(m.keptSince) < slowTurn {
-		m.lastTurn = 0
-	} else {
-		m.keptSince = time.Time{}
-	}
-}
-
-// waitsAsSlow reports whether a subscription waits for turns because its own calls are slow, or may be. That is no fault
-// of the pool.
-func (s *Subscription) waitsAsSlow() bool {
-	shares.Lock()
-	defer shares.Unlock()
-	for _, m := range s.members {
-		if len(m.waiting) > 0 && len(m.share.connecting) == 0 && (m.held > 0 || m.pace() != quickPace) {
-			return true
-		}
-	}
-	return false
-}
-
-// await waits for the member's turn. It reports false if ctx ends first.
-func (m *shareMember) await(ctx context.Context) bool {
-	turn := make(chan struct{})
-	m.change(func() { m.waiting = append(m.waiting, turn) })
-	select {
-	case <-turn:
-		return true
-	case <-ctx.Done():
-	}
-	missed := false
-	m.change(func() { missed = removeFirst(&m.waiting, turn) })
-	return !missed
-}
-
-func (m *shareMember) change(fn func()) {
+func (p *poolShare) change(fn func()) {
 	shares.Lock()
 	defer shares.Unlock()
 	fn()
-	m.share.updateLocked()
+	p.updateLocked()
 }
 
-func removeFirst[T comparable](list *[]T, value T) (found bool) {
-	i := slices.Index(*list, value)
-	if i >= 0 {
-		*list = slices.Delete(*list, i, i+1)
+// reviewShares hands out the connections that a tenant may have since it has recovered.
+func (s *Subscription) reviewShares() {
+	shares.Lock()
+	defer shares.Unlock()
+	for _, m := range s.members {
+		m.share.updateLocked()
 	}
-	return i >= 0
 }
 
-// gated returns the database from which a delivery gets its connection, or nil if its handler needs none.
-func (s *Subscription) gated(r Route) sibling.Database {
+// gated returns the database from which a delivery gets its connection, or nil if its handler needs none. The tenant
+// may be nil.
+func (s *Subscription) gated(r Route, t *tenant) sibling.Database {
 	if m := s.members[r]; m != nil {
-		return gatedDatabase{s.Databases[r], m}
+		return gatedDatabase{s.Databases[r], m, t}
 	}
 	return s.Databases[r]
 }
@@ -284,17 +162,20 @@ func (s *Subscription) gated(r Route) sibling.Database {
 type gatedDatabase struct {
 	sibling.Database
 	member *shareMember
+	tenant *tenant
 }
 
 func (db gatedDatabase) Acquire(ctx context.Context) sibling.Connection {
-	m := db.member
-	if !m.await(ctx) {
+	p, t := db.member.share, db.member.await(ctx, db.tenant)
+	if t == nil {
 		return noConnection{}
 	}
-	m.change(func() { m.share.connecting = append(m.share.connecting, db.Database) })
-	defer m.change(func() { removeFirst(&m.share.connecting, db.Database) })
-	conn := db.Database.Acquire(ctx)
-	return gatedConnection{conn, m, time.Now()}
+	p.change(func() { p.connecting = append(p.connecting, db.Database) })
+	defer p.change(func() {
+		removeFirst(&p.connecting, db.Database)
+		t.beginLocked()
+	})
+	return gatedConnection{db.Database.Acquire(ctx), t}
 }
 
 // Outage also asks the handlers that have their turn, since only they notice that Postgres is down.
@@ -310,12 +191,11 @@ func (db gatedDatabase) Outage() string {
 
 type gatedConnection struct {
 	sibling.Connection
-	member *shareMember
-	since  time.Time
+	turn *shareTurn
 }
 
 func (c gatedConnection) Release() {
-	defer c.member.change(func() { c.member.endTurnLocked(time.Since(c.since)) })
+	defer c.turn.member.share.change(c.turn.endLocked)
 	c.Connection.Release()
 }
 

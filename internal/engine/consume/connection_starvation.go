@@ -1,6 +1,8 @@
 package consume
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,11 +52,74 @@ func (r *runner) noteStarvation(began time.Time) {
 	}
 }
 
+// waitsAsSlow reports whether a subscription waits for turns because its own calls are slow, or may be. That is no fault
+// of the pool.
+func (s *Subscription) waitsAsSlow() bool {
+	shares.Lock()
+	defer shares.Unlock()
+	now := time.Now()
+	for _, m := range s.members {
+		if len(m.share.connecting) > 0 {
+			continue
+		}
+		waiting, slow := 0, false
+		for _, t := range m.share.waiting {
+			if t.member == m {
+				waiting++
+				slow = slow || t.isSlow(now)
+			}
+		}
+		if waiting > 0 && (slow || m.turns > waiting || !m.hasRun) {
+			return true
+		}
+	}
+	return false
+}
+
+// connectionHolders lists who holds the shared connections for which the runner's events wait. It returns nil if none
+// waits, or only for a moment.
+func (r *runner) connectionHolders() roster.ConnectionHolders {
+	if !r.starvation.hasWaitedLately() {
+		return nil
+	}
+	shares.Lock()
+	defer shares.Unlock()
+	for _, m := range r.sub.members {
+		if slices.ContainsFunc(m.share.waiting, func(t *shareTurn) bool { return t.member == m }) {
+			return m.share.holdersLocked()
+		}
+	}
+	return nil
+}
+
+func (p *poolShare) holdersLocked() (list roster.ConnectionHolders) {
+	held := map[roster.ConnectionHolder]int{}
+	for _, t := range p.running {
+		if !t.began.IsZero() {
+			held[roster.ConnectionHolder{Subscription: t.member.name, Failing: t.isFailing()}]++
+		}
+	}
+	for holder, n := range held {
+		holder.Connections = n
+		list = append(list, holder)
+	}
+	slices.SortFunc(list, func(a, b roster.ConnectionHolder) int {
+		return cmp.Or(b.Connections-a.Connections, cmp.Compare(a.Subscription, b.Subscription))
+	})
+	return list[:min(len(list), roster.MaxConnectionHolders)]
+}
+
+func (s *starvation) hasWaitedLately() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return min(time.Since(s.seen), time.Since(s.excused)) <= starvationEndsAfter
+}
+
 // outage returns the reason why one of the subscription's databases is unreachable, or "". If there are several
 // reasons, it always picks the same one.
 func (r *runner) outage() (text string) {
 	for route := range r.sub.Databases {
-		text = max(text, r.sub.gated(route).Outage())
+		text = max(text, r.sub.gated(route, nil).Outage())
 	}
 	return bounds.Clip(text, bounds.MaxErrorText)
 }

@@ -3,6 +3,7 @@ package consume
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -31,6 +32,7 @@ type tenant struct {
 	hasSlowCall      bool // when the runner last looked
 	slowFailures     int  // in a row
 	failedAt         time.Time
+	failing          atomic.Bool // isFailing, for a [poolShare], which lacks the slots' mutex
 }
 
 // maxTenantName bounds memory. As in the relay, tenants whose names begin with the same bytes share a queue.

@@ -103,6 +103,7 @@ func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.Subscrip
 		if r.sub.Budget == nil { // webhook endpoints have figures of their own
 			subs[i].Load = r.load.read(r.usableSlots())
 			subs[i].Load.Ordered = r.order != nil
+			subs[i].ConnectionHolders = r.connectionHolders()
 		}
 	}
 	return subs
@@ -112,7 +113,8 @@ func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.Subscrip
 func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 	for i := range now {
 		was, is := &stored[i], &now[i]
-		if is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
+		waits := len(was.ConnectionHolders)+len(is.ConnectionHolders) > 0
+		if waits || is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
 			return true
 		}
 	}

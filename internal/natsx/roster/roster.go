@@ -73,6 +73,9 @@ type SubscriptionInfo struct {
 	Load      *Load      `json:"load,omitempty"`
 	Postponed *Postponed `json:"postponed,omitempty"`
 
+	// ConnectionHolders is set while events wait for the connections that the handlers share. It is empty before 0.8.
+	ConnectionHolders ConnectionHolders `json:"connectionHolders,omitempty"`
+
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.

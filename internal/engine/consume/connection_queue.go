@@ -1,0 +1,214 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// A free connection of a [poolShare] goes to the waiting party that has lately held connections for the least time.
+// Each subscriber is a party, and its failing tenants are another. Its slots have already put its tenants in turn.
+//
+// No call is interrupted, so three bounds keep room for the parties that come later:
+//
+//   - Failing tenants together get half of the share.
+//   - Slow parties together leave one connection, if any subscriber is quick.
+//   - While a subscriber has no connection, the last one goes to no party that has one, nor to a subscriber that has all
+//     others.
+
+const (
+	// slowTurn is the length from which a call makes its party slow. It also bounds how far a party falls behind in the
+	// queue, so a hang that has ended costs no long wait.
+	slowTurn = 5 * time.Second
+	// slowMemory times its length is how long a slow call is remembered. A handler may call out for only some events.
+	slowMemory = 10
+)
+
+// A party has one place in the queue of a [poolShare].
+type party struct {
+	used      time.Duration // the time for which it has held connections, on the share's clock
+	slowUntil time.Time
+	held      int
+}
+
+// A shareTurn is one call's wait for a connection, and then its use of it.
+type shareTurn struct {
+	member  *shareMember
+	tenant  *tenant // nil for a batch or a guest
+	granted chan struct{}
+
+	began, charged time.Time // zero until it has connected, so that an outage makes nobody slow
+}
+
+func (t *shareTurn) isFailing() bool { return t.tenant != nil && t.tenant.failing.Load() }
+
+// party may change during a turn, because the tenant's other calls end.
+func (t *shareTurn) party() *party {
+	if t.isFailing() {
+		return &t.member.failing
+	}
+	return &t.member.others
+}
+
+func (t *shareTurn) isSlow(now time.Time) bool {
+	return t.member.guest || t.isFailing() || now.Before(t.member.others.slowUntil)
+}
+
+// await waits for a turn. It returns nil if ctx ends first.
+func (m *shareMember) await(ctx context.Context, tenant *tenant) *shareTurn {
+	p, t := m.share, &shareTurn{member: m, tenant: tenant, granted: make(chan struct{})}
+	p.change(t.queueLocked)
+	select {
+	case <-t.granted:
+		return t
+	case <-ctx.Done():
+	}
+	missed := false
+	p.change(func() { missed = t.withdrawLocked() })
+	if missed {
+		return nil
+	}
+	return t
+}
+
+func (t *shareTurn) queueLocked() {
+	t.member.turns++
+	t.member.share.waiting = append(t.member.share.waiting, t)
+}
+
+// withdrawLocked reports false if the turn was granted already.
+func (t *shareTurn) withdrawLocked() bool {
+	waited := removeFirst(&t.member.share.waiting, t)
+	if waited {
+		t.member.turns--
+	}
+	return waited
+}
+
+func (t *shareTurn) beginLocked() {
+	t.began = time.Now()
+	t.charged = t.began
+}
+
+func (t *shareTurn) endLocked() {
+	t.chargeLocked(time.Now())
+	t.member.turns--
+	t.member.hasRun = true
+	removeFirst(&t.member.share.running, t)
+}
+
+// chargeLocked adds the time since the last charge to the turn's party.
+func (t *shareTurn) chargeLocked(now time.Time) {
+	if t.began.IsZero() {
+		return
+	}
+	party, took := t.party(), now.Sub(t.began)
+	party.used = min(party.used+now.Sub(t.charged), t.member.share.clock+slowTurn)
+	t.charged = now
+	if until := now.Add(slowMemory * took); took >= slowTurn && until.After(party.slowUntil) {
+		party.slowUntil = until
+	}
+}
+
+// grantLocked hands out the free connections.
+func (p *poolShare) grantLocked() {
+	now := time.Now()
+	for _, t := range p.running {
+		t.chargeLocked(now)
+	}
+	for t := p.nextLocked(now); t != nil; t = p.nextLocked(now) {
+		t.party().used = p.placeOf(t.party())
+		removeFirst(&p.waiting, t)
+		p.running = append(p.running, t)
+		p.advanceClockLocked()
+		close(t.granted)
+	}
+}
+
+// advanceClockLocked moves the clock to the foremost party that has a connection. A party that a bound holds back must not
+// stop it.
+func (p *poolShare) advanceClockLocked() {
+	least := p.clock + slowTurn
+	for _, t := range p.running {
+		least = min(least, p.placeOf(t.party()))
+	}
+	p.clock = least
+}
+
+// placeOf is never before the clock, so a party saves up no time while it is idle.
+func (p *poolShare) placeOf(party *party) time.Duration { return max(party.used, p.clock) }
+
+// nextLocked returns the turn that gets a connection now, or nil. Among equal parties, the one with fewer connections
+// wins, and then the longer wait.
+func (p *poolShare) nextLocked(now time.Time) (next *shareTurn) {
+	if len(p.waiting) == 0 || len(p.running) >= p.sizeLocked() {
+		return nil
+	}
+	use := p.countLocked(now)
+	for _, t := range p.waiting {
+		if (next == nil || p.isAhead(t.party(), next.party())) && use.admits(t, now) {
+			next = t
+		}
+	}
+	return next
+}
+
+func (p *poolShare) isAhead(a, b *party) bool {
+	if p.placeOf(a) != p.placeOf(b) {
+		return p.placeOf(a) < p.placeOf(b)
+	}
+	return a.held < b.held
+}
+
+// A shareUse is what the bounds need to know of a [poolShare].
+type shareUse struct {
+	size, held, failing, slow int // connections
+	anyIsQuick, anyHasNone    bool
+}
+
+// countLocked also brings each party's held up to date.
+func (p *poolShare) countLocked(now time.Time) shareUse {
+	use := shareUse{size: p.sizeLocked(), held: len(p.running)}
+	for _, m := range p.members {
+		m.failing.held = 0
+		m.others.held = 0
+	}
+	for _, t := range p.running {
+		t.party().held++
+		if t.isFailing() {
+			use.failing++
+		}
+		if t.isSlow(now) {
+			use.slow++
+		}
+	}
+	for _, m := range p.members {
+		if m.competes() {
+			use.anyIsQuick = use.anyIsQuick || !now.Before(m.others.slowUntil)
+			use.anyHasNone = use.anyHasNone || m.held() == 0
+		}
+	}
+	return use
+}
+
+// admits applies the three bounds.
+func (u shareUse) admits(t *shareTurn, now time.Time) bool {
+	allButOne := max(u.size-1, 1)
+	switch {
+	case t.isFailing() && u.failing >= max(u.size/2, 1):
+		return false
+	case t.isSlow(now) && u.anyIsQuick && u.slow >= allButOne:
+		return false
+	case u.held == u.size-1 && u.anyHasNone:
+		return t.party().held == 0 && t.member.held() < allButOne
+	}
+	return true
+}
+
+func removeFirst[T comparable](list *[]T, value T) (found bool) {
+	i := slices.Index(*list, value)
+	if i >= 0 {
+		*list = slices.Delete(*list, i, i+1)
+	}
+	return i >= 0
+}

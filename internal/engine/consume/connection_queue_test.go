@@ -1,0 +1,204 @@
+package consume
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A modelPool plays calls on a poolShare, and keeps its own books of them.
+type modelPool struct {
+	*testing.T
+	share     *poolShare
+	size      int
+	calls     []*modelCall
+	slowUntil map[*shareMember]time.Time
+	used      map[*shareMember]time.Duration
+}
+
+type modelCall struct {
+	*shareTurn
+	length  time.Duration
+	started time.Time // zero while it waits
+}
+
+func newModelPool(t *testing.T, connections, subscribers int) *modelPool {
+	p := &modelPool{
+		T: t, share: &poolShare{pool: new(int), connections: connections}, size: max(connections*3/4, 1),
+		slowUntil: map[*shareMember]time.Time{}, used: map[*shareMember]time.Duration{},
+	}
+	for n := range subscribers {
+		p.share.members = append(p.share.members, &shareMember{share: p.share, name: fmt.Sprint("s", n)})
+	}
+	return p
+}
+
+func (p *modelPool) ask(m *shareMember, t *tenant, length time.Duration) {
+	c := &modelCall{shareTurn: &shareTurn{member: m, tenant: t, granted: make(chan struct{})}, length: length}
+	p.calls = append(p.calls, c)
+	p.change(c.queueLocked)
+}
+
+func (p *modelPool) count(matches func(*modelCall) bool) (n int) {
+	for _, c := range p.calls {
+		if matches(c) {
+			n++
+		}
+	}
+	return n
+}
+
+func (p *modelPool) running(matches func(*modelCall) bool) int {
+	return p.count(func(c *modelCall) bool { return !c.started.IsZero() && matches(c) })
+}
+
+func (p *modelPool) isQuick(m *shareMember) bool {
+	return !m.guest && !time.Now().Before(p.slowUntil[m])
+}
+func (p *modelPool) isSlow(c *modelCall) bool { return c.isFailing() || !p.isQuick(c.member) }
+func anyCall(*modelCall) bool                 { return true }
+
+// change checks the promises of the manual after a step.
+func (p *modelPool) change(step func()) {
+	p.share.change(step)
+	var granted []*modelCall
+	for _, c := range p.calls {
+		if c.started.IsZero() && slices.Contains(p.share.running, c.shareTurn) {
+			c.started = time.Now()
+			c.beginLocked()
+			granted = append(granted, c)
+		}
+	}
+	held, allButOne := p.running(anyCall), max(p.size-1, 1)
+	failing, slow := p.running((*modelCall).isFailing), p.running(p.isSlow)
+	for _, c := range granted {
+		hasRival := slices.ContainsFunc(p.share.members, func(m *shareMember) bool { return m != c.member && !m.guest })
+		switch {
+		case held > p.size:
+			p.Fatalf("%d calls run in a share of %d", held, p.size)
+		case c.isFailing() && failing > max(p.size/2, 1):
+			p.Fatalf("failing tenants hold %d of %d", failing, p.size)
+		case p.isSlow(c) && slow > allButOne && slices.ContainsFunc(p.share.members, p.isQuick):
+			p.Fatalf("slow calls hold %d of %d", slow, p.size)
+		case hasRival && p.running(func(o *modelCall) bool { return o.member == c.member }) > allButOne:
+			p.Fatalf("%q holds all %d", c.member.name, p.size)
+		}
+	}
+	for _, c := range p.calls {
+		if !c.started.IsZero() || held == p.size {
+			continue
+		}
+		hasNone := p.running(func(o *modelCall) bool { return o.member == c.member }) == 0
+		if held == 0 || !p.isSlow(c) && (hasNone || held < p.size-1) {
+			p.Fatalf("%q waits while only %d of %d are held", c.member.name, held, p.size)
+		}
+	}
+}
+
+// endCalls ends the calls whose time is over.
+func (p *modelPool) endCalls() {
+	for _, c := range p.calls {
+		if took := time.Since(c.started); !c.started.IsZero() && !c.isFailing() && took >= 5*time.Second {
+			p.slowUntil[c.member] = slices.MaxFunc([]time.Time{p.slowUntil[c.member], time.Now().Add(10 * took)}, time.Time.Compare)
+		}
+	}
+	p.change(func() {})
+	for _, c := range slices.Clone(p.calls) {
+		if !c.started.IsZero() && time.Since(c.started) >= c.length {
+			p.used[c.member] += c.length
+			removeFirst(&p.calls, c)
+			p.change(c.endLocked)
+		}
+	}
+}
+
+func TestRandomCallsKeepThePromisesOfThePool(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(40) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { playPools(t, rand.New(rand.NewPCG(seed, 0))) })
+		})
+	}
+}
+
+func playPools(t *testing.T, random *rand.Rand) {
+	lengths := []time.Duration{0, time.Second, 2 * time.Second, 7 * time.Second, 30 * time.Second}
+	var pools []*modelPool
+	tenants := map[*shareMember][]*tenant{}
+	for range 3 {
+		p := newModelPool(t, 1+random.IntN(12), 1+random.IntN(5))
+		for _, m := range p.share.members {
+			tenants[m] = []*tenant{{}, {}, {}, nil}
+		}
+		guest := &shareMember{share: p.share, guest: true}
+		tenants[guest] = []*tenant{nil}
+		p.share.members = append(p.share.members, guest)
+		pools = append(pools, p)
+	}
+	pass := func() {
+		time.Sleep(time.Second)
+		for _, p := range pools {
+			p.endCalls()
+		}
+	}
+	for range 600 {
+		p := pools[random.IntN(len(pools))]
+		i := random.IntN(len(p.share.members))
+		m := p.share.members[i]
+		tenant := tenants[m][random.IntN(len(tenants[m]))]
+		switch n := random.IntN(20); {
+		case n < 5:
+			pass()
+		case n == 5 && tenant != nil:
+			p.change(func() { tenant.failing.Store(!tenant.failing.Load()) })
+		case n == 6 && len(p.calls) > 0:
+			if c := p.calls[random.IntN(len(p.calls))]; c.started.IsZero() {
+				removeFirst(&p.calls, c)
+				p.change(func() { c.withdrawLocked() })
+			}
+		case p.count(func(c *modelCall) bool { return c.member == m }) < 6:
+			p.ask(m, tenant, lengths[random.IntN(min(i+2, len(lengths)))]) // the first subscribers stay quick
+		}
+	}
+	for _, p := range pools {
+		for len(p.calls) > 0 {
+			pass()
+		}
+		for _, m := range p.share.members {
+			m.left = true
+		}
+		p.change(func() {})
+		if left := len(p.share.members) + len(p.share.waiting) + len(p.share.running); left > 0 {
+			t.Errorf("%d members and turns are left", left)
+		}
+	}
+}
+
+func TestSubscribersWithBacklogsGetEqualTime(t *testing.T) {
+	t.Parallel()
+	for _, connections := range []int{2, 4, 12} {
+		synctest.Test(t, func(t *testing.T) {
+			const tick = 100 * time.Millisecond
+			lengths := []time.Duration{tick, 3 * tick, time.Second, 2 * time.Second, 4 * time.Second}
+			p := newModelPool(t, connections, len(lengths))
+			for range 3000 {
+				for i, m := range p.share.members {
+					for p.count(func(c *modelCall) bool { return c.member == m }) < 6 {
+						p.ask(m, nil, lengths[i])
+					}
+				}
+				time.Sleep(tick)
+				p.endCalls()
+			}
+			even := 3000 * tick * time.Duration(p.size) / time.Duration(len(lengths))
+			for m, used := range p.used {
+				if used < even*3/4 || used > even*5/4 || len(p.used) < len(lengths) {
+					t.Errorf("on a pool of %d, %s has held connections for %s, want about %s", connections, m.name, used, even)
+				}
+			}
+		})
+	}
+}
