@@ -3063,6 +3063,7 @@ components:
         behindPostponed: {type: integer, description: 'later events of their aggregates; likewise'}
         trend: {type: string, description: 'of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new'}
         catchUpSeconds: {type: integer, description: 'until the backlog is gone; without a trend, if no more events arrive'}
+        connectionHolders: {type: string, description: 'for people: who holds the shared database connections for which events wait, in one of the processes; absent if none waits'}
     EventCounts:
       type: object
       description: >-

@@ -3272,8 +3272,11 @@ type Pace struct {
 	Busy int `json:"busy"`
 
 	// CatchUpSeconds until the backlog is gone; without a trend, if no more events arrive
-	CatchUpSeconds int       `json:"catchUpSeconds,omitempty,omitzero"`
-	EarlierAt      time.Time `json:"earlierAt,omitempty,omitzero"`
+	CatchUpSeconds int `json:"catchUpSeconds,omitempty,omitzero"`
+
+	// ConnectionHolders for people: who holds the shared database connections for which events wait, in one of the processes; absent if none waits
+	ConnectionHolders string    `json:"connectionHolders,omitempty,omitzero"`
+	EarlierAt         time.Time `json:"earlierAt,omitempty,omitzero"`
 
 	// EarlierRunSeconds the same an hour ago, or before the backlog began, as far as it was recorded
 	EarlierRunSeconds float64 `json:"earlierRunSeconds,omitempty,omitzero"`

@@ -157,6 +157,9 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 	}
 	if d.Backlog() > e.Lag && f.Level == OK {
 		f = f.level(Warning, "run more processes, raise Concurrency, or find out why the handler is slow")
+		if e.health.WaitsForConnections(s.Name) {
+			f.Advice = subhealth.PoolRemedy
+		}
 	}
 	if d.Backlog() > 10*e.Lag {
 		f.Level = Error

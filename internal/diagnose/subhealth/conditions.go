@@ -302,6 +302,10 @@ func (s *subject) remedyOfCause(own string) string {
 	return own
 }
 
+// PoolRemedy is the remedy for events that wait for shared connections. A higher Concurrency would only take these from
+// other subscribers.
+const PoolRemedy = "enlarge the handlers' pool (pool_max_conns), or shorten the calls that hold its connections"
+
 func (s *subject) backlog() {
 	since := s.backlogSince()
 	waited := s.Now.Sub(since)
@@ -315,6 +319,10 @@ func (s *subject) backlog() {
 	}
 	if id, isEndpoint := endpoints.IDOf(s.sub.Name); isEndpoint {
 		c.Remedy = fmt.Sprintf("`jetmesh webhooks deliveries %s` shows whether requests fail or are slow; if they are slow, raise its concurrency or rate", id)
+	}
+	if s.WaitsForConnections(s.sub.Name) {
+		c.Evidence += "; they wait for connections, held by " + s.poolHolders[s.sub.Name]
+		c.Remedy = PoolRemedy
 	}
 	if run := s.LongRun(s.sub.Name); run != "" {
 		c.Evidence += "; " + run

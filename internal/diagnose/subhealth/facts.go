@@ -38,6 +38,7 @@ type Facts struct {
 	handlers       map[string]int               // how many events its processes can handle at once
 	servedSince    map[string]time.Time         // the start of its oldest running process
 	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
+	poolHolders    map[string]string            // who holds the connections for which its events wait, in one process
 	postponed      map[string]roster.Postponed  // of ordered subscriptions
 	hasDefaults    map[string]bool              // all its running processes have mesh.Defaults; absent if none runs
 	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
@@ -75,6 +76,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.handlers = map[string]int{}
 	f.servedSince = map[string]time.Time{}
 	f.surplusSince = map[string]time.Time{}
+	f.poolHolders = map[string]string{}
 	f.postponed = roster.PostponedInOrder(processes, f.Now)
 	f.hasDefaults = map[string]bool{}
 	f.crashes = map[string][]time.Time{}
@@ -87,6 +89,9 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			f.Running[sub.Name] = f.Running[sub.Name] || silent <= roster.GoneAfter
 			if silent <= roster.GoneAfter {
 				f.handlers[sub.Name] += sub.Concurrency
+				if len(sub.ConnectionHolders) > 0 {
+					f.poolHolders[sub.Name] = sub.ConnectionHolders.String()
+				}
 				if all, known := f.hasDefaults[sub.Name]; all || !known {
 					f.hasDefaults[sub.Name] = p.Defaults != ""
 				}
@@ -105,6 +110,11 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			}
 		}
 	}
+}
+
+// WaitsForConnections reports whether a subscription's events wait for the connections that handlers share.
+func (f *Facts) WaitsForConnections(subscription string) bool {
+	return f.poolHolders[subscription] != ""
 }
 
 // PostponedInOrder returns the events that an ordered subscription has postponed. Processes before 0.7 report none.

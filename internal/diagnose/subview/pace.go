@@ -33,6 +33,9 @@ func PaceOf(subscription string, processes []roster.Process, now time.Time) *cli
 			pace.Slots += load.Slots
 		}
 		pace.PerMinute += load.PerMinute
+		if holders := info.ConnectionHolders; len(holders) > 0 {
+			pace.ConnectionHolders = holders.String() + " in process " + processes[i].Instance
+		}
 		busy += load.Busy
 		runs += load.Runs
 		runTime += time.Duration(load.Runs) * load.RunTime

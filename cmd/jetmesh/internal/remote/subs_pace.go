@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/webhook/endpoints"
@@ -26,6 +27,9 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 		return
 	}
 	t.Field("slots", fmt.Sprintf("%d of %d busy", p.Busy, p.Slots))
+	if p.ConnectionHolders != "" {
+		t.Field("pool", "events wait for connections, held by "+p.ConnectionHolders+" -> "+subhealth.PoolRemedy)
+	}
 	runTime := "no run has ended in the last minute"
 	if p.RunSeconds > 0 {
 		runTime = roughSpan(p.RunSeconds)

@@ -15,6 +15,7 @@ export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
     <section class="sec" aria-label="Pace">
       <dl class="kv">
         <dt>Slots</dt><dd>{number(p.busy)} of {number(p.slots)} busy</dd>
+        {p.connectionHolders && <><dt>Pool</dt><dd>Events wait for connections, held by {p.connectionHolders}. Enlarge the pool.</dd></>}
         <dt>Run time</dt>
         <dd>
           {p.runSeconds ? span(p.runSeconds * second) : 'No run has ended in the last minute'}
