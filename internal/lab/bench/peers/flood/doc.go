@@ -21,4 +21,15 @@
 // In the cases that begin with "hang", the calls of one or five further tenants last until their Timeout. The subscriber
 // has FairBy, and its handlers have a pool of 24 connections. The quiet tenants begin after two Timeouts. The flood's rate
 // is compared with that of a run in which no tenant hangs.
+//
+// # A shared pool
+//
+//	make flood FLAGS='-only pool-hang,pool-slow'
+//
+// In these cases, transactional subscribers with the defaults share a pool of 4. Quiet calls take 10 ms. There is no flood,
+// so the rate is that of the quiet events. It is compared with that of a run without the hanging or slow calls.
+//
+// In pool-hang, one tenant has 30 hanging events in each of two subscribers, and the others are idle. The quiet tenants
+// write to the first two, from one Timeout after the second failure in each.
+// In pool-slow, three subscribers have a backlog of 2 s calls, and the fourth gets 60 quiet events at once.
 package main

@@ -33,12 +33,14 @@ type scenario struct {
 
 	hanging, hangingEvents int // tenants whose calls hang, and the events that they have together
 	transactional          bool
+	sharesPool             bool // see pool.go
+	slowEvents             int  // of each subscriber with slow calls
 
 	length, roundTrip, timeout time.Duration
 	defaults                   string
 }
 
-var scenarios = append([]scenario{
+var scenarios = slices.Concat([]scenario{
 	{Name: "written", Title: "`Write`"},
 	{Name: "published", Title: "`Publish`", published: true},
 	{Name: "outboxes", Title: "Two outboxes", twoOutboxes: true},
@@ -48,7 +50,7 @@ var scenarios = append([]scenario{
 	{Name: "many", Title: "10,000 tenants", tenants: 10_000},
 	{Name: "webhooks", Title: "Webhooks", webhooks: true},
 	{Name: "queues", Title: "Webhooks with queues", webhooks: true, queues: true},
-}, hangingScenarios()...)
+}, hangingScenarios(), poolScenarios)
 
 func hangingScenarios() (list []scenario) {
 	for _, kind := range []scenario{
@@ -80,7 +82,7 @@ func main() {
 	timeout := flag.Duration("timeout", 5*time.Second, "the Timeout of hanging calls")
 	defaults := flag.String("defaults", "", "the release whose defaults the subscriber has")
 	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues, "+
-		"and of hang, hang-many, hang-five, each also with -ordered, -tx or -ordered-tx; hanging is all of the latter")
+		"and of hang, hang-many, hang-five, each also with -ordered, -tx or -ordered-tx; hanging is all of the latter; also pool-hang, pool-slow")
 	output := flag.String("o", "table", "table or json")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -101,24 +101,37 @@ func (r *run) measure(ctx context.Context) (result, error) {
 			return result{}, err
 		}
 	}
+	return r.measureQuiet(ctx, func(n int) mesh.Event { return r.event(quietTenant(n), fmt.Sprint("quiet-", n), n) })
+}
+
+// measureQuiet writes the quiet events, which are numbered from 1.
+func (r *run) measureQuiet(ctx context.Context, quiet func(n int) mesh.Event) (result, error) {
 	began, before := time.Now(), r.handled.Load()
 	for n := 1; time.Since(began) < r.length; n++ {
-		r.mu.Lock()
-		r.written = append(r.written, time.Now())
-		r.waited = append(r.waited, 0)
-		r.mu.Unlock()
-		if err := r.commit(ctx, n, r.event(quietTenant(n), fmt.Sprint("quiet-", n), n)); err != nil {
+		r.noteWritten()
+		if err := r.commit(ctx, n, quiet(n)); err != nil {
 			return result{}, err
 		}
 		retry.Sleep(ctx, time.Until(began.Add(time.Duration(n)*quietPause)))
 	}
 	rate := float64(r.handled.Load()-before) / time.Since(began).Seconds()
-	for end := time.Now().Add(overtime); r.result().Overtime && time.Now().Before(end); {
-		time.Sleep(quietPause)
-	}
-	measured := r.result()
+	measured := r.awaitResult(overtime)
 	measured.Rate = rate
 	return measured, ctx.Err()
+}
+
+func (r *run) noteWritten() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.written = append(r.written, time.Now())
+	r.waited = append(r.waited, 0)
+}
+
+func (r *run) awaitResult(patience time.Duration) result {
+	for end := time.Now().Add(patience); r.result().Overtime && time.Now().Before(end); {
+		time.Sleep(quietPause)
+	}
+	return r.result()
 }
 
 func (r *run) event(tenant, aggregate string, quiet int) mesh.Event {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/lab/bench/disk"
 	"jetmesh/internal/lab/delay"
 	"jetmesh/mesh"
@@ -40,6 +42,16 @@ func measureAll(ctx context.Context, list []scenario) (err error) {
 		s := &list[i]
 		if s.Fair, err = measure(ctx, *s, true, server.URL("postgres"), dir); err != nil {
 			return fmt.Errorf("%s, in turn: %w", s.Name, err)
+		}
+		if s.sharesPool {
+			without := *s
+			without.hangingEvents = 0
+			without.slowEvents = 0
+			if s.Alone, err = measure(ctx, without, true, server.URL("postgres"), dir); err != nil {
+				return fmt.Errorf("%s, alone: %w", s.Name, err)
+			}
+			fmt.Fprintf(os.Stderr, "flood: %s: %s s, %s s alone\n", s.Name, s.Fair, s.Alone)
+			continue
 		}
 		if s.hanging > 0 {
 			kind, without := [2]bool{s.ordered, s.transactional}, *s
@@ -71,7 +83,12 @@ func measure(ctx context.Context, s scenario, fair bool, databaseURL, dir string
 		return result{}, err
 	}
 	defer r.pool.Close()
-	if r.handlersPool, err = pgxpool.New(ctx, databaseURL+"&pool_max_conns=24"); err != nil {
+	connections, measureRun := "24", r.measure
+	if s.sharesPool {
+		connections = "4"
+		measureRun = r.measurePool
+	}
+	if r.handlersPool, err = pgxpool.New(ctx, databaseURL+"&pool_max_conns="+connections); err != nil {
 		return result{}, err
 	}
 	defer r.handlersPool.Close()
@@ -100,7 +117,7 @@ func measure(ctx context.Context, s scenario, fair bool, databaseURL, dir string
 
 	ctx, stop := context.WithCancel(ctx)
 	r.programs, ctx = errgroup.WithContext(ctx)
-	measured, err := r.measure(ctx)
+	measured, err := measureRun(ctx)
 	stop()
 	if ended := r.programs.Wait(); !errors.Is(ended, context.Canceled) {
 		err = errors.Join(err, ended)
@@ -122,6 +139,9 @@ func (r *run) connect() (*mesh.Mesh, error) {
 	}
 	cfg := meshConfig
 	cfg.Defaults.Release = r.defaults
+	if r.sharesPool {
+		cfg.Defaults = mesh.Defaults{Release: cmp.Or(r.defaults, defaults.Newest), Tenant: r.header()}
+	}
 	m, err := mesh.New(nc, cfg)
 	if err != nil {
 		nc.Close()
