@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,7 +21,7 @@ var fairness = feature{
 	},
 	ops: []op{
 		{"flood {new} to={recipient} tenants={1|1|3} aggs={1|3|40} in={outbox} quiet-in={outbox} relay={|||killed|restarted}", 2, flood},
-		{"hang {new} to={recipient} tenants={1|1|3} in={outbox} quiet-in={outbox}", 1, hangTenants},
+		{"hang {new} to={recipient} and={recipient} tenants={1|1|3} in={outbox} quiet-in={outbox}", 1, hangTenants},
 		{"refair fair={no|tenant|tenant|team}", 1, refair},
 	},
 }
@@ -107,8 +108,9 @@ func flood(w *world, l line) bool {
 	return w.settings.fairBy() != ""
 }
 
-// hangTenants lets the calls of some tenants hang. Once those count as failing, a quiet tenant writes an event. With
-// two slots, a process needs up to two Timeouts for each tenant to find that out.
+// hangTenants lets the calls of some tenants hang, for one or two recipients, which may share a pool. Once those count as
+// failing, a quiet tenant writes an event to each. With two slots, a process needs up to two Timeouts for each tenant and
+// recipient to find that out.
 func hangTenants(w *world, l line) bool {
 	state := stateOf[fairState](w)
 	if state.floods == maxFloods {
@@ -118,28 +120,37 @@ func hangTenants(w *world, l line) bool {
 	time.Sleep(max(time.Until(state.deployed.Add(fairDelay)), paceMemory))
 
 	began, db := time.Now(), w.database(l.arg("in"))
-	write := func(suffix string, args ...string) {
-		w.write(append(line{"write", l.target() + suffix}, args...), recipientOfFlood(l))
+	recipients := map[string]string{l.target(): recipientOfFlood(l)} // by the quiet event's mark
+	if and := strings.TrimPrefix(l.arg("and"), "all"); l.arg("and") != "" && and != recipientOfFlood(l) {
+		recipients[l.target()+"x"] = and
+	}
+	marks := slices.Sorted(maps.Keys(recipients))
+	write := func(suffix, aggregate string, args ...string) {
+		for _, mark := range marks {
+			w.write(append(line{"write", mark + suffix, "agg=" + fmt.Sprintf(aggregate, mark)}, args...), recipients[mark])
+		}
 	}
 	state.down.Store(true)
 	defer state.down.Store(false)
 	tenants := number(cmp.Or(l.arg("tenants"), "1"))
-	write("q", "agg=quiet/q"+l.target(), "tenant=quiet", "in="+db.name) // a lone tenant may have all slots
-	for n := range floodSize / 2 {
-		write(fmt.Sprint("f", n), fmt.Sprint("agg=down/", l.target(), "-", n), fmt.Sprint("tenant=down", n%tenants), "script="+downScript, "in="+db.name, "tx=flood")
+	write("q", "quiet/q%s", "tenant=quiet", "in="+db.name) // a lone tenant may have all slots
+	for n := range floodSize / 2 / len(marks) {
+		write(fmt.Sprint("f", n), fmt.Sprint("down/%s-", n), fmt.Sprint("tenant=down", n%tenants), "script="+downScript, "in="+db.name, "tx=flood")
 	}
 	w.endTx(db.name+" flood", true)
-	time.Sleep(time.Duration(2*tenants)*w.settings.timeout() + time.Second)
-	write("", "agg=quiet/"+l.target(), "tenant=quiet", "in="+l.arg("quiet-in"))
+	time.Sleep(time.Duration(2*tenants*len(marks))*w.settings.timeout() + time.Second)
+	write("", "quiet/%s", "tenant=quiet", "in="+l.arg("quiet-in"))
 	time.Sleep(promptly)
 	if w.promisesTurns(began) && w.settings["handlers"] == "1" {
-		checkSlotIsKept(w, w.observe(), w.event(l.target()), began)
+		for _, mark := range marks {
+			checkSlotIsKept(w, w.observe(), w.event(mark), marks, began)
+		}
 	}
 	return w.settings.fairBy() != ""
 }
 
-// checkSlotIsKept: failing tenants leave a slot to the others. Batches mix tenants, and a Limit of one leaves none.
-func checkSlotIsKept(w *world, f *facts, quiet *event, since time.Time) {
+// checkSlotIsKept: failing tenants leave a slot, and a shared connection, to the others. Batches mix tenants, and a Limit of one leaves none.
+func checkSlotIsKept(w *world, f *facts, quiet *event, marks []string, since time.Time) {
 	if w.settings["batch"] != "0" || w.settings["limit"] == "one" {
 		return
 	}
@@ -151,7 +162,7 @@ func checkSlotIsKept(w *world, f *facts, quiet *event, since time.Time) {
 		// The slot may have gone to another line's event.
 		kept := slices.ContainsFunc(f.runs, func(run run) bool {
 			isLate := run.ended.IsZero() || run.ended.After(quiet.committed)
-			return run.reader == r.name && isLate && !strings.HasPrefix(run.Mark, quiet.Mark+"f")
+			return run.reader == r.name && isLate && !slices.ContainsFunc(marks, func(mark string) bool { return strings.HasPrefix(run.Mark, mark+"f") })
 		})
 		heldUp := slices.ContainsFunc(r.heldUp, func(s *span) bool { return s.overlaps(since.Add(-patience), time.Now()) })
 		if !kept && !heldUp {
