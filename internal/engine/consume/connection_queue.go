@@ -13,8 +13,8 @@ import (
 //
 //   - Failing tenants together get half of the share.
 //   - Slow parties together leave one connection, if any subscriber is quick.
-//   - While a subscriber has no connection, the last one goes to no party that has one, nor to a subscriber that has all
-//     others.
+//   - While a subscriber has no connection but those of its failing tenants, the last one goes to no party that has one,
+//     nor to a subscriber that has all others.
 
 const (
 	// slowTurn is the length from which a call makes its party slow. It also bounds how far a party falls behind in the
@@ -185,7 +185,7 @@ func (p *poolShare) countLocked(now time.Time) shareUse {
 	for _, m := range p.members {
 		if m.competes() {
 			use.anyIsQuick = use.anyIsQuick || !now.Before(m.others.slowUntil)
-			use.anyHasNone = use.anyHasNone || m.held() == 0
+			use.anyHasNone = use.anyHasNone || m.others.held == 0
 		}
 	}
 	return use
