@@ -159,6 +159,9 @@ func checkSlotIsKept(w *world, f *facts, quiet *event, marks []string, since tim
 		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked || w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
 			continue
 		}
+		if r.once && w.settings.concurrency(r) == 1 { // the handlers share a single connection, which leaves none either
+			continue
+		}
 		// The slot may have gone to another line's event.
 		kept := slices.ContainsFunc(f.runs, func(run run) bool {
 			isLate := run.ended.IsZero() || run.ended.After(quiet.committed)
