@@ -15,7 +15,8 @@ func TestBacklogAdvisesALargerPoolOnlyIfEventsWaitForConnections(t *testing.T) {
 		s.wait(100, 10*time.Minute)
 		s.process.Subscriptions[0].SharedConnections = 4
 		s.process.Subscriptions[0].ConnectionHolders = holders
-		c, _ := s.health().Find(Behind)
+		health := s.health()
+		c, _ := health.Find(Behind)
 		return c.Evidence + " -> " + c.Remedy
 	}
 	got := behind(roster.ConnectionHolders{{Subscription: "billing", Failing: true, Connections: 2}, {Connections: 1}, {Subscription: "mail", Connections: 1}})

@@ -12,7 +12,8 @@ import (
 // No call is interrupted, so three bounds keep room for the parties that come later:
 //
 //   - Failing tenants together get half of the share.
-//   - Slow parties together leave one connection, if any subscriber is quick.
+//   - Parties that are not known to be quick together leave one connection to a subscriber that is. Slow ones also leave
+//     it to a subscriber that has had no call yet.
 //   - While a subscriber has no connection but those of its failing tenants, the last one goes to no party that has one,
 //     nor to a subscriber that has all others.
 
@@ -27,9 +28,12 @@ const (
 // A party has one place in the queue of a [poolShare].
 type party struct {
 	used      time.Duration // the time for which it has held connections, on the share's clock
-	slowUntil time.Time
 	held      int
+	quick     bool      // it has ended a quick call since slowUntil
+	slowUntil time.Time // zero if it has had no slow call
 }
+
+func (p *party) isUntried() bool { return !p.quick && p.slowUntil.IsZero() }
 
 // A shareTurn is one call's wait for a connection, and then its use of it.
 type shareTurn struct {
@@ -50,8 +54,9 @@ func (t *shareTurn) party() *party {
 	return &t.member.others
 }
 
-func (t *shareTurn) isSlow(now time.Time) bool {
-	return t.member.guest || t.isFailing() || now.Before(t.member.others.slowUntil)
+func (t *shareTurn) mayBeSlow() bool { return t.member.guest || t.isFailing() || !t.party().quick }
+func (t *shareTurn) isUntried() bool {
+	return !t.member.guest && !t.isFailing() && t.party().isUntried()
 }
 
 // await waits for a turn. It returns nil if ctx ends first.
@@ -91,9 +96,10 @@ func (t *shareTurn) beginLocked() {
 }
 
 func (t *shareTurn) endLocked() {
-	t.chargeLocked(time.Now())
+	now := time.Now()
+	t.chargeLocked(now)
+	t.party().quick = !now.Before(t.party().slowUntil)
 	t.member.turns--
-	t.member.hasRun = true
 	removeFirst(&t.member.share.running, t)
 }
 
@@ -107,6 +113,7 @@ func (t *shareTurn) chargeLocked(now time.Time) {
 	t.charged = now
 	if until := now.Add(slowMemory * took); took >= slowTurn && until.After(party.slowUntil) {
 		party.slowUntil = until
+		party.quick = false
 	}
 }
 
@@ -116,7 +123,7 @@ func (p *poolShare) grantLocked() {
 	for _, t := range p.running {
 		t.chargeLocked(now)
 	}
-	for t := p.nextLocked(now); t != nil; t = p.nextLocked(now) {
+	for t := p.nextLocked(); t != nil; t = p.nextLocked() {
 		t.party().used = p.placeOf(t.party())
 		removeFirst(&p.waiting, t)
 		p.running = append(p.running, t)
@@ -140,13 +147,13 @@ func (p *poolShare) placeOf(party *party) time.Duration { return max(party.used,
 
 // nextLocked returns the turn that gets a connection now, or nil. Among equal parties, the one with fewer connections
 // wins, and then the longer wait.
-func (p *poolShare) nextLocked(now time.Time) (next *shareTurn) {
+func (p *poolShare) nextLocked() (next *shareTurn) {
 	if len(p.waiting) == 0 || len(p.running) >= p.sizeLocked() {
 		return nil
 	}
-	use := p.countLocked(now)
+	use := p.countLocked()
 	for _, t := range p.waiting {
-		if (next == nil || p.isAhead(t.party(), next.party())) && use.admits(t, now) {
+		if (next == nil || p.isAhead(t.party(), next.party())) && use.admits(t) {
 			next = t
 		}
 	}
@@ -163,11 +170,12 @@ func (p *poolShare) isAhead(a, b *party) bool {
 // A shareUse is what the bounds need to know of a [poolShare].
 type shareUse struct {
 	size, held, failing, slow int // connections
-	anyIsQuick, anyHasNone    bool
+	// These say whether any subscriber has no connection, and whether such a one is quick or untried.
+	anyHasNone, anyIsQuick, anyIsUntried bool
 }
 
 // countLocked also brings each party's held up to date.
-func (p *poolShare) countLocked(now time.Time) shareUse {
+func (p *poolShare) countLocked() shareUse {
 	use := shareUse{size: p.sizeLocked(), held: len(p.running)}
 	for _, m := range p.members {
 		m.failing.held = 0
@@ -178,26 +186,27 @@ func (p *poolShare) countLocked(now time.Time) shareUse {
 		if t.isFailing() {
 			use.failing++
 		}
-		if t.isSlow(now) {
+		if t.mayBeSlow() {
 			use.slow++
 		}
 	}
 	for _, m := range p.members {
-		if m.competes() {
-			use.anyIsQuick = use.anyIsQuick || !now.Before(m.others.slowUntil)
-			use.anyHasNone = use.anyHasNone || m.others.held == 0
+		if m.competes() && m.others.held == 0 {
+			use.anyHasNone = true
+			use.anyIsQuick = use.anyIsQuick || m.others.quick
+			use.anyIsUntried = use.anyIsUntried || m.others.isUntried()
 		}
 	}
 	return use
 }
 
 // admits applies the three bounds.
-func (u shareUse) admits(t *shareTurn, now time.Time) bool {
+func (u shareUse) admits(t *shareTurn) bool {
 	allButOne := max(u.size-1, 1)
 	switch {
 	case t.isFailing() && u.failing >= max(u.size/2, 1):
 		return false
-	case t.isSlow(now) && u.anyIsQuick && u.slow >= allButOne:
+	case t.mayBeSlow() && u.slow >= allButOne && (u.anyIsQuick || u.anyIsUntried && !t.isUntried()):
 		return false
 	case u.held == u.size-1 && u.anyHasNone:
 		return t.party().held == 0 && t.member.held() < allButOne

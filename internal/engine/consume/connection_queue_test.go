@@ -16,6 +16,7 @@ type modelPool struct {
 	size      int
 	calls     []*modelCall
 	slowUntil map[*shareMember]time.Time
+	quick     map[*shareMember]bool
 	used      map[*shareMember]time.Duration
 }
 
@@ -28,7 +29,7 @@ type modelCall struct {
 func newModelPool(t *testing.T, connections, subscribers int) *modelPool {
 	p := &modelPool{
 		T: t, share: &poolShare{pool: new(int), connections: connections}, size: max(connections*3/4, 1),
-		slowUntil: map[*shareMember]time.Time{}, used: map[*shareMember]time.Duration{},
+		slowUntil: map[*shareMember]time.Time{}, quick: map[*shareMember]bool{}, used: map[*shareMember]time.Duration{},
 	}
 	for n := range subscribers {
 		p.share.members = append(p.share.members, &shareMember{share: p.share, name: fmt.Sprint("s", n)})
@@ -56,7 +57,7 @@ func (p *modelPool) running(matches func(*modelCall) bool) int {
 }
 
 func (p *modelPool) isQuick(m *shareMember) bool {
-	return !m.guest && !time.Now().Before(p.slowUntil[m])
+	return !m.guest && p.quick[m]
 }
 func (p *modelPool) isSlow(c *modelCall) bool { return c.isFailing() || !p.isQuick(c.member) }
 func anyCall(*modelCall) bool                 { return true }
@@ -103,12 +104,16 @@ func (p *modelPool) endCalls() {
 	for _, c := range p.calls {
 		if took := time.Since(c.started); !c.started.IsZero() && !c.isFailing() && took >= 5*time.Second {
 			p.slowUntil[c.member] = slices.MaxFunc([]time.Time{p.slowUntil[c.member], time.Now().Add(10 * took)}, time.Time.Compare)
+			p.quick[c.member] = false
 		}
 	}
 	p.change(func() {})
 	for _, c := range slices.Clone(p.calls) {
 		if !c.started.IsZero() && time.Since(c.started) >= c.length {
 			p.used[c.member] += c.length
+			if !c.isFailing() {
+				p.quick[c.member] = !time.Now().Before(p.slowUntil[c.member])
+			}
 			removeFirst(&p.calls, c)
 			p.change(c.endLocked)
 		}

@@ -31,8 +31,7 @@ type shareMember struct {
 	left     bool
 	guest    bool // see [ShareGuest]
 
-	turns           int // that wait or run
-	hasRun          bool
+	turns           int   // that wait or run
 	failing, others party // the calls of its failing tenants, and the rest
 }
 

@@ -57,7 +57,6 @@ func (r *runner) noteStarvation(began time.Time) {
 func (s *Subscription) waitsAsSlow() bool {
 	shares.Lock()
 	defer shares.Unlock()
-	now := time.Now()
 	for _, m := range s.members {
 		if len(m.share.connecting) > 0 {
 			continue
@@ -66,10 +65,10 @@ func (s *Subscription) waitsAsSlow() bool {
 		for _, t := range m.share.waiting {
 			if t.member == m {
 				waiting++
-				slow = slow || t.isSlow(now)
+				slow = slow || t.mayBeSlow()
 			}
 		}
-		if waiting > 0 && (slow || m.turns > waiting || !m.hasRun) {
+		if waiting > 0 && (slow || m.turns > waiting) {
 			return true
 		}
 	}
