@@ -135,7 +135,7 @@ func hangTenants(w *world, l line) bool {
 	tenants := number(cmp.Or(l.arg("tenants"), "1"))
 	write("q", "quiet/q%s", "tenant=quiet", "in="+db.name) // a lone tenant may have all slots
 	for n := range floodSize / 2 / len(marks) {
-		write(fmt.Sprint("f", n), fmt.Sprint("down/%s-", n), fmt.Sprint("tenant=down", n%tenants), "script="+downScript, "in="+db.name, "tx=flood")
+		write(fmt.Sprint("f", n), "down/%s-"+fmt.Sprint(n), fmt.Sprint("tenant=down", n%tenants), "script="+downScript, "in="+db.name, "tx=flood")
 	}
 	w.endTx(db.name+" flood", true)
 	time.Sleep(time.Duration(2*tenants*len(marks))*w.settings.timeout() + time.Second)
