@@ -456,7 +456,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
 	if d.r.gatherer == nil {
 		w.checkSoon()
-		d.connection = connection{d.r.sub.gated(d.r.sub.route(&d.event), d.share.tenant).Acquire(ctx), w}
+		d.connection = connection{d.r.sub.gated(d.r.sub.route(&d.event), caller{d.share.tenant, &d.abandoned}).Acquire(ctx), w}
 	} else {
 		w.seat = d.joinBatch(ctx)
 		w.checkSoon()
@@ -481,7 +481,7 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 	route := d.r.sub.route(&d.event)
 	r := gather.Request{
 		Key: route, Size: sub.Batches.Size, Wait: sub.Batches.Wait,
-		Database: sub.gated(route, nil), Position: d.meta.Sequence.Stream, Owner: d,
+		Database: sub.gated(route, caller{}), Position: d.meta.Sequence.Stream, Owner: d,
 	}
 	switch {
 	case !sub.Batches.Routes[route] || d.runsAlone():

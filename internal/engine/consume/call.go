@@ -342,6 +342,8 @@ func (d *delivery) abandon(handlers context.Context) {
 		d.seat.Abandon()
 	}
 	d.r.slots.noteResult(d, true)
+	d.abandoned.Store(true)
+	d.r.sub.reviewShares()
 	if d.r.slots.abandonSlot(handlers, d) {
 		d.slotState = abandonedHandler
 	}

@@ -22,7 +22,7 @@ func (g *ShareGuest) Await(ctx context.Context) (done func(), err error) {
 		g.users--
 		m.left = g.users == 0
 	}
-	t := m.await(ctx, nil)
+	t := m.await(ctx, caller{})
 	if t == nil {
 		m.share.change(leave)
 		return nil, ctx.Err()

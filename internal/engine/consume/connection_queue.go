@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -11,7 +12,7 @@ import (
 //
 // No call is interrupted, so three bounds keep room for the parties that come later:
 //
-//   - Failing tenants together get half of the share.
+//   - Failing tenants together get half of the share. An abandoned call may never end, so it counts only against its tenant.
 //   - Parties that are not known to be quick together leave one connection to a subscriber that is. Slow ones also leave
 //     it to a subscriber that has had no call yet.
 //   - While a subscriber has no connection but those of its failing tenants, the last one goes to no party that has one,
@@ -35,10 +36,16 @@ type party struct {
 
 func (p *party) isUntried() bool { return !p.quick && p.slowUntil.IsZero() }
 
+// A caller is the delivery that asks for a turn. It is zero for a batch or a guest.
+type caller struct {
+	tenant    *tenant
+	abandoned *atomic.Bool
+}
+
 // A shareTurn is one call's wait for a connection, and then its use of it.
 type shareTurn struct {
+	caller
 	member  *shareMember
-	tenant  *tenant // nil for a batch or a guest
 	granted chan struct{}
 
 	began, charged time.Time // zero until it has connected, so that an outage makes nobody slow
@@ -60,8 +67,8 @@ func (t *shareTurn) isUntried() bool {
 }
 
 // await waits for a turn. It returns nil if ctx ends first.
-func (m *shareMember) await(ctx context.Context, tenant *tenant) *shareTurn {
-	p, t := m.share, &shareTurn{member: m, tenant: tenant, granted: make(chan struct{})}
+func (m *shareMember) await(ctx context.Context, c caller) *shareTurn {
+	p, t := m.share, &shareTurn{caller: c, member: m, granted: make(chan struct{})}
 	p.change(t.queueLocked)
 	select {
 	case <-t.granted:
@@ -78,16 +85,21 @@ func (m *shareMember) await(ctx context.Context, tenant *tenant) *shareTurn {
 
 func (t *shareTurn) queueLocked() {
 	t.member.turns++
+	t.member.waiting = append(t.member.waiting, t)
 	t.member.share.waiting = append(t.member.share.waiting, t)
 }
 
 // withdrawLocked reports false if the turn was granted already.
 func (t *shareTurn) withdrawLocked() bool {
-	waited := removeFirst(&t.member.share.waiting, t)
+	waited := t.leaveQueueLocked()
 	if waited {
 		t.member.turns--
 	}
 	return waited
+}
+
+func (t *shareTurn) leaveQueueLocked() (waited bool) {
+	return removeFirst(&t.member.waiting, t) && removeFirst(&t.member.share.waiting, t)
 }
 
 func (t *shareTurn) beginLocked() {
@@ -125,7 +137,7 @@ func (p *poolShare) grantLocked() {
 	}
 	for t := p.nextLocked(); t != nil; t = p.nextLocked() {
 		t.party().used = p.placeOf(t.party())
-		removeFirst(&p.waiting, t)
+		t.leaveQueueLocked()
 		p.running = append(p.running, t)
 		p.advanceClockLocked()
 		close(t.granted)
@@ -169,21 +181,25 @@ func (p *poolShare) isAhead(a, b *party) bool {
 
 // A shareUse is what the bounds need to know of a [poolShare].
 type shareUse struct {
-	size, held, failing, slow int // connections
+	size, held, failing, slow int             // connections
+	abandoned                 map[*tenant]int // the connections of failing tenants that failing leaves out
+	competitors               int
 	// These say whether any subscriber has no connection, and whether such a one is quick or untried.
 	anyHasNone, anyIsQuick, anyIsUntried bool
 }
 
 // countLocked also brings each party's held up to date.
 func (p *poolShare) countLocked() shareUse {
-	use := shareUse{size: p.sizeLocked(), held: len(p.running)}
+	use := shareUse{size: p.sizeLocked(), held: len(p.running), abandoned: map[*tenant]int{}}
 	for _, m := range p.members {
 		m.failing.held = 0
 		m.others.held = 0
 	}
 	for _, t := range p.running {
 		t.party().held++
-		if t.isFailing() {
+		if t.isFailing() && t.abandoned.Load() {
+			use.abandoned[t.tenant]++
+		} else if t.isFailing() {
 			use.failing++
 		}
 		if t.mayBeSlow() {
@@ -191,7 +207,11 @@ func (p *poolShare) countLocked() shareUse {
 		}
 	}
 	for _, m := range p.members {
-		if m.competes() && m.others.held == 0 {
+		if !m.competes() {
+			continue
+		}
+		use.competitors++
+		if m.others.held == 0 {
 			use.anyHasNone = true
 			use.anyIsQuick = use.anyIsQuick || m.others.quick
 			use.anyIsUntried = use.anyIsUntried || m.others.isUntried()
@@ -204,12 +224,13 @@ func (p *poolShare) countLocked() shareUse {
 func (u shareUse) admits(t *shareTurn) bool {
 	allButOne := max(u.size-1, 1)
 	switch {
-	case t.isFailing() && u.failing >= max(u.size/2, 1):
+	case t.isFailing() && u.failing+u.abandoned[t.tenant] >= max(u.size/2, 1):
 		return false
 	case t.mayBeSlow() && u.slow >= allButOne && (u.anyIsQuick || u.anyIsUntried && !t.isUntried()):
 		return false
 	case u.held == u.size-1 && u.anyHasNone:
-		return t.party().held == 0 && t.member.held() < allButOne
+		isAlone := u.competitors == 1 && t.member.competes()
+		return t.party().held == 0 && (isAlone || t.member.held() < allButOne)
 	}
 	return true
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,7 +39,7 @@ func newModelPool(t *testing.T, connections, subscribers int) *modelPool {
 }
 
 func (p *modelPool) ask(m *shareMember, t *tenant, length time.Duration) {
-	c := &modelCall{shareTurn: &shareTurn{member: m, tenant: t, granted: make(chan struct{})}, length: length}
+	c := &modelCall{shareTurn: &shareTurn{caller: caller{t, new(atomic.Bool)}, member: m, granted: make(chan struct{})}, length: length}
 	p.calls = append(p.calls, c)
 	p.change(c.queueLocked)
 }
@@ -205,5 +206,41 @@ func TestSubscribersWithBacklogsGetEqualTime(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// askAtOnce asks for a turn outside the model's books.
+func (p *modelPool) askAtOnce(m *shareMember, t *tenant) (turn *shareTurn, granted bool) {
+	turn = &shareTurn{caller: caller{t, new(atomic.Bool)}, member: m, granted: make(chan struct{})}
+	p.share.change(turn.queueLocked)
+	return turn, slices.Contains(p.share.running, turn)
+}
+
+func failingTenant() *tenant {
+	t := new(tenant)
+	t.failing.Store(true)
+	return t
+}
+
+func TestAbandonedCallHoldsBackOnlyItsOwnTenant(t *testing.T) {
+	t.Parallel()
+	p := newModelPool(t, 4, 1)
+	m, hanging := p.share.members[0], failingTenant()
+	first, _ := p.askAtOnce(m, hanging)
+	p.share.change(func() { first.abandoned.Store(true) })
+	if _, granted := p.askAtOnce(m, hanging); granted {
+		t.Error("the hanging tenant has got a second connection")
+	}
+	if _, granted := p.askAtOnce(m, failingTenant()); !granted {
+		t.Error("another failing tenant gets no turn, so it cannot recover")
+	}
+}
+
+func TestLoneSubscribersHealthyTenantGetsTheLastConnection(t *testing.T) {
+	t.Parallel()
+	p := newModelPool(t, 3, 1)
+	p.askAtOnce(p.share.members[0], failingTenant())
+	if _, granted := p.askAtOnce(p.share.members[0], new(tenant)); !granted {
+		t.Error("the healthy tenant waits beside a free connection")
 	}
 }

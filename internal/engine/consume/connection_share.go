@@ -31,7 +31,8 @@ type shareMember struct {
 	left     bool
 	guest    bool // see [ShareGuest]
 
-	turns           int   // that wait or run
+	turns           int // that wait or run
+	waiting         []*shareTurn
 	failing, others party // the calls of its failing tenants, and the rest
 }
 
@@ -106,6 +107,7 @@ func (s *Subscription) fitSharesLocked() {
 	if len(s.members) < len(s.Routes) || calls >= s.calls() {
 		return
 	}
+	s.fitsShare = true
 	s.Concurrency = calls
 	if s.Batches != nil {
 		s.Batches.Calls = calls
@@ -139,7 +141,7 @@ func (p *poolShare) change(fn func()) {
 	p.updateLocked()
 }
 
-// reviewShares hands out the connections that a tenant may have since it has recovered.
+// reviewShares hands out the connections that a tenant may have since it has recovered, or since a call was abandoned.
 func (s *Subscription) reviewShares() {
 	shares.Lock()
 	defer shares.Unlock()
@@ -148,11 +150,10 @@ func (s *Subscription) reviewShares() {
 	}
 }
 
-// gated returns the database from which a delivery gets its connection, or nil if its handler needs none. The tenant
-// may be nil.
-func (s *Subscription) gated(r Route, t *tenant) sibling.Database {
+// gated returns the database from which a delivery gets its connection, or nil if its handler needs none.
+func (s *Subscription) gated(r Route, c caller) sibling.Database {
 	if m := s.members[r]; m != nil {
-		return gatedDatabase{s.Databases[r], m, t}
+		return gatedDatabase{s.Databases[r], m, c}
 	}
 	return s.Databases[r]
 }
@@ -161,11 +162,11 @@ func (s *Subscription) gated(r Route, t *tenant) sibling.Database {
 type gatedDatabase struct {
 	sibling.Database
 	member *shareMember
-	tenant *tenant
+	caller caller
 }
 
 func (db gatedDatabase) Acquire(ctx context.Context) sibling.Connection {
-	p, t := db.member.share, db.member.await(ctx, db.tenant)
+	p, t := db.member.share, db.member.await(ctx, db.caller)
 	if t == nil {
 		return noConnection{}
 	}

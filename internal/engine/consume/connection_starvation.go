@@ -61,14 +61,7 @@ func (s *Subscription) waitsAsSlow() bool {
 		if len(m.share.connecting) > 0 {
 			continue
 		}
-		waiting, slow := 0, false
-		for _, t := range m.share.waiting {
-			if t.member == m {
-				waiting++
-				slow = slow || t.mayBeSlow()
-			}
-		}
-		if waiting > 0 && (slow || m.turns > waiting) {
+		if waiting := len(m.waiting); waiting > 0 && (m.turns > waiting || slices.ContainsFunc(m.waiting, (*shareTurn).mayBeSlow)) {
 			return true
 		}
 	}
@@ -76,15 +69,13 @@ func (s *Subscription) waitsAsSlow() bool {
 }
 
 // connectionHolders lists who holds the shared connections for which the runner's events wait. It returns nil if none
-// waits, or only for a moment.
-func (r *runner) connectionHolders() roster.ConnectionHolders {
-	if !r.starvation.hasWaitedLately() {
-		return nil
-	}
+// waits, or only for a moment. Events also wait for the pool if it has set the number of their slots, and all are busy.
+func (r *runner) connectionHolders(load *roster.Load) roster.ConnectionHolders {
+	waited, lacksSlots := r.starvation.hasWaitedLately(), r.sub.fitsShare && !load.Ordered && load.IsHigh()
 	shares.Lock()
 	defer shares.Unlock()
 	for _, m := range r.sub.members {
-		if slices.ContainsFunc(m.share.waiting, func(t *shareTurn) bool { return t.member == m }) {
+		if waited && len(m.waiting) > 0 || lacksSlots && m.turns >= r.sub.calls() {
 			return m.share.holdersLocked()
 		}
 	}
@@ -118,7 +109,7 @@ func (s *starvation) hasWaitedLately() bool {
 // reasons, it always picks the same one.
 func (r *runner) outage() (text string) {
 	for route := range r.sub.Databases {
-		text = max(text, r.sub.gated(route, nil).Outage())
+		text = max(text, r.sub.gated(route, caller{}).Outage())
 	}
 	return bounds.Clip(text, bounds.MaxErrorText)
 }

@@ -56,7 +56,8 @@ type delivery struct {
 	seat            *gather.Seat // nil without batch handlers; written only by the delivery's goroutine
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
-	reportedWorking bool // the outbox was told that this process is working on the event
+	abandoned       atomic.Bool // its handler has ignored its context
+	reportedWorking bool        // the outbox was told that this process is working on the event
 	turn            turn
 
 	cancel    context.CancelCauseFunc // ends the handler's context; set before deadline

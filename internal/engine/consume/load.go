@@ -103,7 +103,7 @@ func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.Subscrip
 		if r.sub.Budget == nil { // webhook endpoints have figures of their own
 			subs[i].Load = r.load.read(r.usableSlots())
 			subs[i].Load.Ordered = r.order != nil
-			subs[i].ConnectionHolders = r.connectionHolders()
+			subs[i].ConnectionHolders = r.connectionHolders(subs[i].Load)
 		}
 	}
 	return subs

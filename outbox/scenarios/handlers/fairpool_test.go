@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -101,4 +102,20 @@ func TestQuickCallsPassTheBacklogsOfSlowerSubscribers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSubscriberWhoseSlotsThePoolHasSetNamesItselfAsTheHolder(t *testing.T) {
+	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+		env.Handle(subscriberOn(poolOf(t, env, 4), "a", func(ctx context.Context) error { return retry.Sleep(ctx, 2*time.Second) }))
+		writeToEach(env, 300, "a")
+		time.Sleep(90 * time.Second)
+		m := env.NewMesh()
+		sub, err := m.Subscription(t.Context(), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !subhealth.Read(t.Context(), subhealth.Sources{Mesh: m}, []mesh.SubscriptionState{sub}).WaitsForConnections("a") {
+			t.Error("the operator is advised to raise Concurrency, although the pool is the limit")
+		}
+	})
 }
