@@ -91,7 +91,8 @@ func (u *unmarked) noteSuccess(key workKey, seq uint64) {
 }
 
 func (u *unmarked) noteEffect(reader readerKey, e marks.Effect) {
-	if u.count++; u.count <= maxEffects {
+	u.count++
+	if u.count <= maxEffects {
 		u.effects[reader] = append(u.effects[reader], e)
 	}
 }

@@ -135,7 +135,8 @@ func (k *keeper) answerDoubts(ctx context.Context) (synced bool) {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	for range retry.NowAndEvery(ctx, doubtPause) {
-		if synced = k.sync(ctx, markTimeout) && k.keepers.ReadRepairs(ctx) == nil; synced {
+		synced = k.sync(ctx, markTimeout) && k.keepers.ReadRepairs(ctx) == nil
+		if synced {
 			break
 		}
 	}

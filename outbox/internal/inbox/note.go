@@ -216,7 +216,8 @@ func tryQuery(ctx context.Context, tx anydriver.Conn, statement string, args []a
 		return err, err
 	}
 	end := `release savepoint jetmesh_home`
-	if failure = anydriver.QueryRow(ctx, tx, statement, args, dest...); failure != nil {
+	failure = anydriver.QueryRow(ctx, tx, statement, args, dest...)
+	if failure != nil {
 		end = `rollback to savepoint jetmesh_home`
 	}
 	_, broken = tx.Exec(ctx, end)
