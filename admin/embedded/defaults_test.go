@@ -64,8 +64,9 @@ func TestDefaultsAreChecked(t *testing.T) {
 		{}:                                  "",
 		{Release: "0.7"}:                    "",
 		{Release: "0.7", Tenant: "Shop-Id"}: "",
-		{Release: "0.8"}:                    `release must be "0.7"`,
-		{Tenant: "tenant"}:                  `release must be "0.7"`,
+		{Release: "0.8"}:                    "",
+		{Release: "0.9"}:                    `release must be "0.8" or "0.7"`,
+		{Tenant: "tenant"}:                  `release must be "0.8" or "0.7"`,
 		{Release: "0.7", Tenant: "shop id"}: "tenant must name a header",
 	} {
 		_, err := service.New(service.Config{Defaults: defaults, NATSURL: "nats://127.0.0.1", Subscriptions: orders(nil)})

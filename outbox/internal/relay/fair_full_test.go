@@ -241,7 +241,7 @@ func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 		s.Relay(outbox.RelayConfig{})
 		s.write("busy", "", 900)
 		s.write("less", "", 400)
-		time.Sleep(50 * time.Second)
+		time.Sleep(51 * time.Second) // between two of the relay's reports, so that it races with neither
 
 		state, err := m.Subscription(s.Context(), "billing")
 		s.must(err)

@@ -58,7 +58,9 @@ func (r *recovery) publishRewind(ctx context.Context, d *doubt, earlier dbCheckp
 		p.Until = latest(p.Until, own.position.Load().Asked)
 	}
 	p.Until = p.Until.UTC()
-	if err := r.marks().NoteRewind(ctx, r.sourceID, r.formerSources, p, d.lost); err != nil {
+	// An adopted copy counts as behind because nothing shows that it is whole. Only a missing event proves it.
+	proven := d.lost && (earlier.Home == r.lease.home || len(d.sent.missing) > 0)
+	if err := r.marks().NoteRewind(ctx, r.sourceID, r.formerSources, p, proven); err != nil {
 		return fmt.Errorf("store the period that the database has lost: %w", err)
 	}
 	return nil
