@@ -149,7 +149,8 @@ func checkPublished(w *world, f *facts) {
 	}
 	list, err := w.admin(w.databases[0]).ListTopics(call())
 	for _, o := range list.Outboxes {
-		if w.database(o.Name).name != o.Name {
+		hasNoAdmin := w.restorable != nil && o.Name == w.restorable.pool.Config().ConnConfig.Database // so nobody has named it
+		if w.database(o.Name).name != o.Name && !hasNoAdmin {
 			err = fmt.Errorf("it calls an outbox %q", o.Name)
 		}
 	}
