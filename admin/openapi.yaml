@@ -2921,7 +2921,7 @@ components:
     Exhausted: {name: exhausted, in: query, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     SampleId: {name: sampleId, in: query, required: true, description: of the group, schema: {type: string, minLength: 1, maxLength: 64}}
     SubscriptionOfGroup: {name: subscription, in: query, description: 'of the group, if it has one', schema: {type: string, maxLength: 128}}
-    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     FormatOfExport: {name: format, in: query, required: true, schema: {$ref: '#/components/schemas/ExportFormat'}}
     WithPayloads: {name: payloads, in: query, description: include payloads and headers, schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
@@ -2998,13 +2998,13 @@ components:
           description: >-
             no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
             queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer;
-            postponed_in_order: an ordered subscription has postponed it;
+            postponed_in_order: an ordered subscription has postponed it; no_handler: it is waiting, and its ordered subscription's process lacks a handler for its type;
             postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
         text: {type: string, description: in a sentence or two}
         subscription: {type: string, description: the owner of its consumer}
         service: {type: string, description: that runs the subscription}
         eventId: {type: string, description: 'of earlier_event; absent if that has just been settled'}
-        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure'}
+        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when, unless the process or the relay is of 0.7'}
         until: {type: string, format: date-time, description: 'of paused and postponed'}
         by: {type: string, description: 'of paused; absent unless the pause was set through this API'}
         ahead: {type: integer, description: 'of queued: about how many waiting events of its consumer and outbox are older'}
@@ -3077,6 +3077,7 @@ components:
         running: {type: integer}
         retrying: {type: integer}
         planned: {type: integer, description: 'of retrying: postponed by their handler, which is no failure; absent if 0'}
+        plannedInOrder: {type: integer, description: 'of waiting: postponed by the handler of an ordered subscriber; absent if 0'}
         exhausted: {type: integer}
         skipped: {type: integer}
         handled: {type: integer, description: absent if 0}
@@ -3430,7 +3431,7 @@ components:
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
         errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
         exhausted: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned'}
-        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7'}
+        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7'}
         failedFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-', description: 'of the last failure, inclusive'}
     EventReplayBatch:
       type: object
@@ -3464,7 +3465,7 @@ components:
         retryable: {type: integer}
         exhausted: {type: integer}
         postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
-        planned: {type: integer, description: 'of postponed: postponed by their handler, which is no failure; absent if 0'}
+        planned: {type: integer, description: 'of retryable: postponed by their handler, which is no failure; absent if 0'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastUpdatedAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}
@@ -3503,7 +3504,7 @@ components:
         retryable: {type: integer, description: 'of total: they go on by themselves'}
         exhausted: {type: integer, description: 'of total: they wait for a person'}
         postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
-        planned: {type: integer, description: 'of postponed: postponed by their handler, which is no failure; absent if 0'}
+        planned: {type: integer, description: 'of retryable: postponed by their handler, which is no failure; absent if 0'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastSeenAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}

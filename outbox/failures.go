@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh/meshtype"
-	"jetmesh/outbox/internal/store"
 )
 
 // A FailureGroup counts the events that failed for the same reason, or were skipped after such a failure.
@@ -27,7 +27,7 @@ type FailureGroup struct {
 	Retryable     int       // events that have another attempt planned
 	Exhausted     int       // events that wait for an operator
 	Postponed     int       // Retryable events that wait in their rows: postponed ones, and retries of FairBy or RetryFor
-	Planned       int       // Postponed events that have not failed: their handler returned [mesh.Postpone]
+	Planned       int       // Retryable events that are not failing: their handler has last returned [mesh.Postpone]
 	FirstSeenAt   time.Time // the first failure of an event that is in the group now
 	LastSeenAt    time.Time
 	NextRetryAt   *time.Time // the earliest planned retry
@@ -112,7 +112,7 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 		rows, err := tx.Query(ctx, s.SQL(`
 			with v as materialized (
 				select fingerprint, skipped, variant, count(*) as total, count(next_retry_at) as retryable, count(*) filter (where postponed) as postponed,
-					count(*) filter (where planned) as planned,
+					count(*) filter (where planned or planned_in_order) as planned,
 					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq
 				from {{schema}}.failure f where `+c.where()+` group by fingerprint, skipped, variant
 			), g as materialized (
@@ -152,26 +152,17 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 
 // PostponedSince returns the rows among seqs whose handlers have postponed them, by [Row].Seq. Such a row has the status
 // failed, although its last run was no failure. The time is that of its first postponement, or of an earlier failure.
+// The events of ordered subscribers are left out.
 func (s Schema) PostponedSince(ctx context.Context, db Querier, seqs []int64) (map[int64]time.Time, error) {
-	if err := s.Check(); err != nil || len(seqs) == 0 {
+	waits, err := private{}.Waits(ctx, s, db, seqs)
+	if waits == nil {
 		return nil, err
 	}
-	type postponement struct {
-		Seq   int64
-		Since time.Time
-	}
-	scan := func(row pgx.CollectableRow) (p postponement, err error) {
-		err = withHexTimes(row.Scan)(&p.Seq, &p.Since)
-		return p, err
-	}
-	found, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(`
-		select seq, `+store.HexTimes("first_failed_at")+` from {{schema}}.failure where seq = any($1) and planned`), seqs)
-	if err != nil {
-		return nil, fmt.Errorf("outbox: read postponed events: %w", s.explainMissing(err))
-	}
-	since := make(map[int64]time.Time, len(found))
-	for _, p := range found {
-		since[p.Seq] = p.Since
+	since := map[int64]time.Time{}
+	for seq, w := range waits {
+		if w.Kind == eventstate.WaitPostponed && !w.InOrder {
+			since[seq] = w.Since
+		}
 	}
 	return since, nil
 }

@@ -58,7 +58,9 @@ type Query struct {
 
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
 	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive
-	Planned   *bool    `json:",omitempty"` // true: postponed by their handler; false: all but those
+	// Planned selects, if true, the events that their handler has postponed, and otherwise all but those. An ordered
+	// subscriber's postponed event is waiting unless it has failed earlier. It then matches only if States has waiting.
+	Planned *bool `json:",omitempty"`
 	// Unsearched is a consumer whose errors and headers the caller may not read: ErrorText and Tenant match none of its events.
 	Unsearched string `json:"-"`
 	// Hidden marks where the part of an error begins that the caller may not read: ErrorText must occur before Hidden
@@ -204,8 +206,12 @@ func (q *Query) onlyFailures() bool {
 }
 
 func (q *Query) hasFailureFilter() bool {
-	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || q.Planned != nil ||
-		!q.FailedFrom.IsZero() || q.LatestFailed
+	return q.hasFilterOnFailure() || q.Planned != nil && !q.isWaitingPart()
+}
+
+// hasFilterOnFailure is hasFailureFilter without Planned, which a waiting event can match too.
+func (q *Query) hasFilterOnFailure() bool {
+	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed
 }
 
 // hidesConsumer reports whether a filter would reveal something about the events of Unsearched.
@@ -248,6 +254,9 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 	}
 	if len(q.States) > 0 {
 		c.add(q.stateOfRow(c)+" = any($%d)", q.States)
+	}
+	if q.isWaitingPart() {
+		c.conditions = append(c.conditions, isPostponedSQL)
 	}
 	if q.Tenant != "" {
 		c.add(tenant.OfSQL("o.headers")+" = $%d", q.Tenant)

@@ -105,21 +105,30 @@ func checkStates(op string, states []string) error {
 // selectStatement returns the statement for Select. It is written to use indexes even if the statistics are stale.
 func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
+	query = q.selection(&c)
+	if waiting, found := q.waitingPart(); found && !q.isWaitingPart() {
+		c.conditions = nil
+		query += ` union all ` + waiting.selection(&c)
+	}
+	return query, c.args
+}
+
+func (q *Query) selection(c *clauses) string {
 	if q.onlyFailures() {
-		q.addFailures(&c)
-		ofRow := cmp.Or(q.beyondFailure(&c), "true")
+		q.addFailures(c)
+		ofRow := cmp.Or(q.beyondFailure(c), "true")
 		return `select f.seq, o.id::text, o.generation, f.consumer from {{schema}}.failure f, lateral (
-			select id, generation, ` + ofRow + ` as matches from {{schema}}.outbox o where o.seq = f.seq offset 0) o where o.matches and ` + c.where(), c.args
+			select id, generation, ` + ofRow + ` as matches from {{schema}}.outbox o where o.seq = f.seq offset 0) o where o.matches and ` + c.where()
 	}
 	var tracked []string
 	for _, status := range q.Statuses {
 		tracked = append(tracked, trackedStatusesFor(status)...)
 	}
-	c.args = []any{tracked}
-	q.addTo(&c, func(string) bool { return false })
+	isTracked := `o.tracked_status = any(` + c.parameter(tracked) + `)`
+	q.addTo(c, func(string) bool { return false })
 	const columns = `select o.seq, o.id::text, o.generation, o.consumer from {{schema}}.outbox o where `
-	return columns + `o.tracked_status = any($1) and ` + c.where() + // rows with a tracked_status, found by its index
-		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where(), c.args // the other rows have seq >= relay_low
+	return columns + isTracked + ` and ` + c.where() + // rows with a tracked_status, found by its index
+		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where() // the other rows have seq >= relay_low
 }
 
 // Targets returns the events' current generations, in the order of the ids; an unknown event has generation 0.

@@ -12,6 +12,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 	"golang.org/x/time/rate"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
@@ -142,7 +143,7 @@ func (l *lane) try(ctx context.Context, stopping <-chan struct{}, maySend func()
 		return nil, err
 	}
 	if !maySend() {
-		return nil, mesh.Postpone(minPostpone, errWithdrawn)
+		return nil, holdBack(minPostpone, errWithdrawn)
 	}
 	a, err := l.breaker.Execute(func() (*Attempt, error) {
 		a := send()
@@ -176,7 +177,7 @@ func (l *lane) awaitRate(ctx context.Context, stopping <-chan struct{}) error {
 		return nil
 	case <-stopping:
 		turn.Cancel()
-		return mesh.Postpone(0, errWithdrawn)
+		return holdBack(0, errWithdrawn)
 	case <-ctx.Done():
 		turn.Cancel()
 		return ctx.Err()
@@ -225,7 +226,7 @@ func (l *lane) acquire(ctx context.Context, room chan struct{}) bool {
 
 func (l *lane) breakerOpenError() error {
 	text := fmt.Sprintf("endpoint %s keeps failing: its events wait until a periodic trial request succeeds", l.key)
-	return mesh.Postpone(jitter(breakerOpenTime), &attemptError{code: CodeUnavailable, text: text, breakerOpen: true})
+	return holdBack(jitter(breakerOpenTime), &attemptError{code: CodeUnavailable, text: text, breakerOpen: true})
 }
 
 // isBreakerOpen reports whether err comes from breakerOpenError.
@@ -235,8 +236,11 @@ func isBreakerOpen(err error) bool {
 }
 
 func postpone(d time.Duration, code, format string, args ...any) error {
-	return mesh.Postpone(d, newAttemptError(code, format, args...))
+	return holdBack(d, newAttemptError(code, format, args...))
 }
+
+// holdBack postpones an event for a reason that the application has not planned.
+func holdBack(d time.Duration, why error) error { return mesh.Postpone(d, sibling.Fault{Err: why}) }
 
 // jitter returns a random duration between d/2 and 3d/2, so that events postponed together do not return together.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }

@@ -2097,9 +2097,12 @@ type EventCounts struct {
 	Listed bool `json:"listed"`
 
 	// Planned of retrying: postponed by their handler, which is no failure; absent if 0
-	Planned  int `json:"planned,omitempty,omitzero"`
-	Retrying int `json:"retrying"`
-	Running  int `json:"running"`
+	Planned int `json:"planned,omitempty,omitzero"`
+
+	// PlannedInOrder of waiting: postponed by the handler of an ordered subscriber; absent if 0
+	PlannedInOrder int `json:"plannedInOrder,omitempty,omitzero"`
+	Retrying       int `json:"retrying"`
+	Running        int `json:"running"`
 
 	// Scheduled absent if 0
 	Scheduled int `json:"scheduled,omitempty,omitzero"`
@@ -2275,7 +2278,7 @@ type EventFilter struct {
 	Fingerprint    Values `json:"fingerprint,omitempty,omitzero"`
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
 	Planned *bool `json:"planned,omitempty"`
 
 	// State one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted
@@ -2310,7 +2313,7 @@ type EventGroup struct {
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
-	// Planned of postponed: postponed by their handler, which is no failure; absent if 0
+	// Planned of retryable: postponed by their handler, which is no failure; absent if 0
 	Planned int `json:"planned,omitempty,omitzero"`
 
 	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
@@ -2454,7 +2457,7 @@ type FailureGroup struct {
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
-	// Planned of postponed: postponed by their handler, which is no failure; absent if 0
+	// Planned of retryable: postponed by their handler, which is no failure; absent if 0
 	Planned int `json:"planned,omitempty,omitzero"`
 
 	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
@@ -4377,7 +4380,7 @@ type WaitReason struct {
 	// By of paused; absent unless the pause was set through this API
 	By string `json:"by,omitempty,omitzero"`
 
-	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed_in_order: an ordered subscription has postponed it; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
+	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed_in_order: an ordered subscription has postponed it; no_handler: it is waiting, and its ordered subscription's process lacks a handler for its type; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
 	Code string `json:"code"`
 
 	// EventId of earlier_event; absent if that has just been settled
@@ -4389,7 +4392,7 @@ type WaitReason struct {
 	// Service that runs the subscription
 	Service string `json:"service,omitempty,omitzero"`
 
-	// Since of postponed: its first postponement, or an earlier failure
+	// Since of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when, unless the process or the relay is of 0.7
 	Since time.Time `json:"since,omitempty,omitzero"`
 
 	// Subscription the owner of its consumer
@@ -5280,7 +5283,7 @@ type CountEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
@@ -5342,7 +5345,7 @@ type ListEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
@@ -5425,7 +5428,7 @@ type ExportEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive

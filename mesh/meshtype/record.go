@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh/event"
 )
 
@@ -53,6 +54,10 @@ type Record struct {
 	StandsFor      string    `json:"standsFor,omitempty"`   // the id of the dropped event of which this one is a copy
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`
+
+	// Wait says why a failed event waits now: "retry", "postponed", "no_handler", "cancelled" or "fault". It is empty if
+	// a program before 0.8 wrote the record last.
+	Wait string `json:"wait,omitempty"`
 }
 
 // Closed reports whether no attempt is planned or wanted any more.
@@ -70,6 +75,7 @@ func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	r.Status = RecordFailed
 	r.Marked = false
 	r.WaitsInOutbox = false
+	r.Wait = string(eventstate.WaitRetry)
 	r.RetryCount++
 	r.ErrorCode = f.Code
 	r.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)

@@ -131,7 +131,7 @@ func Bridge(c Commands) mesh.Subscription {
 			return mesh.Permanent(err)
 		}
 		if errors.Is(err, ErrFull) {
-			return mesh.Postpone(time.Minute, err)
+			return mesh.Postpone(time.Minute, sibling.Fault{Err: err})
 		}
 		if err != nil || outbox == "" {
 			return err

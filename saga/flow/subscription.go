@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/defaults"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/meshaccess"
@@ -114,6 +115,9 @@ func neverDeadLetter(once mesh.Handler) mesh.Handler {
 		if err != nil && first.appWork != "" {
 			err = run(&attempt{failure: first.appWork + ": " + err.Error()})
 		}
-		return mesh.Postpone(min(max(time.Since(d.Time)/4, time.Second), 30*time.Second), err)
+		if err == nil {
+			return nil
+		}
+		return mesh.Postpone(min(max(time.Since(d.Time)/4, time.Second), 30*time.Second), sibling.Fault{Err: err})
 	}
 }

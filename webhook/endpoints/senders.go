@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -65,10 +66,10 @@ func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, erro
 		// The event does not match. Either an operator's refill queued it without filtering, or the router has seen a
 		// newer filter than this process. Sync to find out.
 		if err := r.registry.directory.sync(ctx); err != nil {
-			return mesh.Postpone(time.Second, err)
+			return mesh.Postpone(time.Second, sibling.Fault{Err: err})
 		}
 		if r.registry.directory.get(e.ID) != e {
-			return mesh.Postpone(0, mesh.ErrConflict)
+			return mesh.Postpone(0, sibling.Fault{Err: mesh.ErrConflict})
 		}
 		d.Note("not sent: the endpoint's filters do not match")
 		return nil

@@ -104,19 +104,20 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 				return nil, err
 			}
 		}
-		snap := s.Snapshots.Recent(ctx)
-		postponed := snap.PostponedAfterFailure() // no query can tell these
-		doubtful := snap.MayBePostponed()
+		unstored, err := s.unstored(ctx)
+		if err != nil {
+			return nil, err
+		}
 		onlyFailures := b.Filter != nil && b.Filter.Planned != nil && !*b.Filter.Planned
 		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c outbox.Selected) (wanted bool) {
-			if postponed[c.ID] && onlyFailures {
+			if unstored.Postponed[c.ID] && onlyFailures {
 				return false
 			}
-			if doubtful[c.ID] && onlyFailures {
+			if unstored.Doubtful[c.ID] && onlyFailures {
 				missed.doubtful++
 				return false
 			}
-			if postponed[c.ID] && kind != client.ReplayEvents {
+			if unstored.Postponed[c.ID] && kind != client.ReplayEvents {
 				missed.postponed++
 			}
 			missed.note(c)

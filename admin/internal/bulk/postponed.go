@@ -2,11 +2,15 @@ package bulk
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/jobs"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
+	"jetmesh/outbox"
 )
 
 // countPostponed counts the events of a request that their handler has postponed. A filter for failed events selects them
@@ -25,6 +29,9 @@ func (s *Handlers) countPostponed(ctx context.Context, ids []string, f *client.E
 	q.Planned = new(true)
 	if len(q.States) == 0 {
 		q.States = []string{eventstate.Retrying}
+		if slices.Contains(q.Statuses, outbox.StatusPending) || slices.Contains(q.Statuses, outbox.StatusDispatching) {
+			q.States = append(q.States, eventstate.Waiting)
+		}
 	}
 	counts, err := s.Schema.CountStates(ctx, s.DB, q)
 	for _, c := range counts.Counts {
@@ -34,21 +41,43 @@ func (s *Handlers) countPostponed(ctx context.Context, ids []string, f *client.E
 }
 
 func (s *Handlers) countPostponedAmong(ctx context.Context, ids []string) (int, error) {
-	selected, err := s.Operator.SelectIDs(ctx, jobs.Unique(ids))
+	postponed, err := s.postponedAmong(ctx, jobs.Unique(ids))
+	return len(postponed), err
+}
+
+// postponedAmong returns the events whose rows say that they are postponed.
+func (s *Handlers) postponedAmong(ctx context.Context, ids []string) (postponed []string, err error) {
+	selected, err := s.Operator.SelectIDs(ctx, ids)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	seqs := make([]int64, len(selected))
 	for i, c := range selected {
 		seqs[i] = c.Seq
 	}
-	since, err := s.Schema.PostponedSince(ctx, s.DB, seqs)
-	return len(since), err
+	waits, err := s.Waits(ctx, seqs)
+	for _, c := range selected {
+		if waits[c.Seq].Kind == eventstate.WaitPostponed {
+			postponed = append(postponed, c.ID)
+		}
+	}
+	return postponed, err
+}
+
+// unstored returns the postponements that no query finds.
+func (s *Handlers) unstored(ctx context.Context) (snapshot.Unstored, error) {
+	snap := s.Snapshots.Recent(ctx)
+	u := snap.Unstored()
+	stored, err := s.postponedAmong(ctx, slices.Collect(maps.Keys(u.Postponed)))
+	for _, id := range stored {
+		delete(u.Postponed, id)
+	}
+	return u, err
 }
 
 func (u *unreached) notePostponed() []string {
 	if u.doubtful > 0 {
-		return []string{"This leaves out " + quantity.Of(u.doubtful, "retrying event") + " of an ordered subscriber. Only its process can tell which are postponed, " +
+		return []string{"This leaves out " + quantity.Of(u.doubtful, "retrying event") + " of an ordered subscriber. Before 0.8, only its process can tell which are postponed, " +
 			"and none reports that now. Try again once the service has run for half a minute, or do not filter out postponed events."}
 	}
 	if u.postponed == 0 {

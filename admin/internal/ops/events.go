@@ -135,7 +135,7 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	}
 	d := EventDetailOf(described[0], &row)
 	if row.Status == outbox.StatusSkipped { // a skip does not stop a handler
-		_, d.Running, _ = reader.explainer().Explain(&row)
+		_, d.Running, _ = reader.explainer().Explain(&row, eventstate.StoredWait{})
 	}
 	d.Attempts = render.DeliveryLog(&row, attempts)
 	d.Records = s.failureRecords(id, rec)

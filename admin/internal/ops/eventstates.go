@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"sync"
-	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -62,39 +61,27 @@ func (s *Handlers) checkTenantFilter(ctx context.Context, tenant string) error {
 	return nil
 }
 
-// describeAll is describe, and adds the times at which the copies among the rows were published, and which rows
-// are postponed.
+// describeAll is describe, and adds the times at which the copies among the rows were published, and the waits that
+// the rows have.
 func (r eventReader) describeAll(rows ...outbox.Row) ([]client.Event, error) {
 	var copies []string
-	var retrying []int64
 	for i := range rows {
-		if rows[i].Status == outbox.StatusFailed && rows[i].NextRetryAt != nil {
-			retrying = append(retrying, rows[i].Seq)
-		}
 		if published.IDOf(&rows[i].Event) != "" {
 			copies = append(copies, rows[i].ID)
 		}
 	}
 	times, err := published.Log{DB: r.DB, Schema: r.Schema}.TimesOf(r.ctx, copies)
-	postponed, postponedErr := r.Schema.PostponedSince(r.ctx, r.DB, retrying)
+	waits, waitsErr := r.Waits(r.ctx, handler.Unsettled(rows))
 	events := make([]client.Event, len(rows))
 	for i := range rows {
-		events[i] = r.describe(&rows[i])
+		events[i] = r.describe(&rows[i], waits[rows[i].Seq])
 		events[i].WrittenAt = render.UTC(times[rows[i].ID])
-		if since, found := postponed[rows[i].Seq]; found && events[i].State == client.EventRetrying {
-			events[i].WaitReason = postponement(since, events[i].NextRetryAt)
-		}
 	}
-	return events, cmp.Or(err, postponedErr)
-}
-
-// postponement leaves out the handler's reason. That is the event's error, which not every caller may read.
-func postponement(since, until time.Time) client.WaitReason {
-	return client.WaitReason{Code: eventstate.Postponed, Since: since.UTC(), Until: until.UTC(), Text: "Its handler has asked to run it later. This is no failure."}
+	return events, cmp.Or(err, waitsErr)
 }
 
 // describe converts a row, with its present state.
-func (r eventReader) describe(row *outbox.Row) client.Event {
+func (r eventReader) describe(row *outbox.Row, wait eventstate.StoredWait) client.Event {
 	e := eventOf(row)
 	if row.Status != outbox.StatusScheduled {
 		e.MaxRetries = r.Failures.Retries(row.Consumer, row.MaxRetries)
@@ -102,14 +89,14 @@ func (r eventReader) describe(row *outbox.Row) client.Event {
 	if access.ActorOf(r.ctx).MissingPermission(access.ViewEvents, row.Consumer) != "" {
 		e.Tenant = ""
 	}
-	e.State, e.Running, e.WaitReason = r.explain(row)
+	e.State, e.Running, e.WaitReason = r.explain(row, wait)
 	return e
 }
 
-func (r eventReader) explain(row *outbox.Row) (client.EventState, client.RunningHandler, client.WaitReason) {
+func (r eventReader) explain(row *outbox.Row, wait eventstate.StoredWait) (client.EventState, client.RunningHandler, client.WaitReason) {
 	switch row.Status {
 	case outbox.StatusPending, outbox.StatusDispatching, outbox.StatusFailed:
-		return r.explainer().Explain(row)
+		return r.explainer().Explain(row, wait)
 	}
 	return stateAtRest(row), client.RunningHandler{}, client.WaitReason{}
 }

@@ -140,7 +140,7 @@ func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, 
 		groups[i] = withVariants(client.FailureGroup{
 			Fingerprint: g.Fingerprint, Subscription: g.Subscription, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 			ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), SampleId: g.Sample,
-			Source: g.Source, ConsoleUrl: consoles[g.Source],
+			Planned: g.Planned, Source: g.Source, ConsoleUrl: consoles[g.Source],
 		}, g.Variants(), g.VariantCount)
 		hidden().Of(g.Source).Hide(&groups[i])
 		if g.Status == mesh.RecordFailed {

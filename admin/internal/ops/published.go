@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -37,10 +36,10 @@ func (s *Handlers) ListPublishedEvents(ctx context.Context, r handler.In[client.
 	if err != nil {
 		return handler.Out{}, err
 	}
-	postponed, err := s.postponedCopies(ctx, page.Items...)
+	waits, err := s.waitsOfCopies(ctx, page.Items...)
 	answer := client.PublishedEventPage{Items: make([]client.PublishedEvent, len(page.Items)), NextCursor: page.NextCursor, SearchedTo: render.UTC(page.SearchedTo)}
 	for i := range page.Items {
-		answer.Items[i] = reader.describePublished(&page.Items[i], postponed, maxListedSubscribers)
+		answer.Items[i] = reader.describePublished(&page.Items[i], waits, maxListedSubscribers)
 	}
 	return handler.Out{Body: answer}, err
 }
@@ -51,30 +50,30 @@ func (s *Handlers) GetPublishedEvent(ctx context.Context, r handler.In[handler.N
 	if err != nil {
 		return handler.Out{}, err
 	}
-	postponed, err := s.postponedCopies(ctx, e)
+	waits, err := s.waitsOfCopies(ctx, e)
 	if err != nil {
 		return handler.Out{}, err
 	}
-	answer := s.eventReader(ctx).describePublished(&e, postponed, maxShownSubscribers)
+	answer := s.eventReader(ctx).describePublished(&e, waits, maxShownSubscribers)
 	answer.Headers = webhook.ShownHeaders(e.Headers)
 	answer.Payload, answer.PayloadBase64 = render.Payload(e.Payload, e.ContentType)
 	return handler.Out{Body: answer}, nil
 }
 
-// postponedCopies returns since when the copies of events have been postponed, by their seq.
-func (s *Handlers) postponedCopies(ctx context.Context, events ...published.Event) (map[int64]time.Time, error) {
-	var retrying []int64
+// waitsOfCopies returns why the copies of events wait, by their seq.
+func (s *Handlers) waitsOfCopies(ctx context.Context, events ...published.Event) (map[int64]eventstate.StoredWait, error) {
+	var rows []outbox.Row
 	for i := range events {
 		for _, status := range events[i].Subscribers {
-			if status.State == published.Retrying {
-				retrying = append(retrying, status.CopySeq)
+			if row, found := copyOf(&events[i], &status); found && row.ID != "" {
+				rows = append(rows, row)
 			}
 		}
 	}
-	return s.Schema.PostponedSince(ctx, s.DB, retrying)
+	return s.Waits(ctx, handler.Unsettled(rows))
 }
 
-func (r eventReader) describePublished(e *published.Event, postponed map[int64]time.Time, maxSubscribers int) client.PublishedEvent {
+func (r eventReader) describePublished(e *published.Event, waits map[int64]eventstate.StoredWait, maxSubscribers int) client.PublishedEvent {
 	answer := client.PublishedEvent{
 		Id: e.ID, EventType: e.Type, AggregateType: e.AggregateType, AggregateId: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceId: e.TraceID,
 		ContentType: e.ContentType, CreatedAt: e.CreatedAt.UTC(), NumberedAt: render.UTC(e.NumberedAt), Position: e.Position,
@@ -90,12 +89,11 @@ func (r eventReader) describePublished(e *published.Event, postponed map[int64]t
 			NextRetryAt: render.UTC(s.NextRetryAt), ErrorCode: s.ErrorCode, UpdatedAt: render.UTC(s.UpdatedAt),
 		}
 		if row, found := copyOf(e, &s); found {
-			status.EventState, status.Running, status.WaitReason = r.explain(&row)
+			status.EventState, status.Running, status.WaitReason = r.explain(&row, waits[s.CopySeq])
 			byState[status.EventState]++
 		}
-		if since, found := postponed[s.CopySeq]; found && status.EventState == client.EventRetrying {
-			status.WaitReason = postponement(since, s.NextRetryAt)
-			planned[eventstate.Retrying]++
+		if eventstate.IsPostponement(status.WaitReason.Code) {
+			planned[string(status.EventState)]++
 		}
 		if access.ActorOf(r.ctx).MissingPermission(access.ViewEvents, s.Consumer) == "" {
 			status.ErrorMessage, _ = render.SplitStack(s.ErrorMessage)

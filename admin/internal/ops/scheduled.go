@@ -7,6 +7,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/outbox"
 )
@@ -22,7 +23,7 @@ func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.
 	answer := client.EventPage{Items: []client.Event{}, NextCursor: page.NextCursor}
 	for i := range page.Items {
 		if row := &page.Items[i]; p.Tenant == "" || access.ActorOf(ctx).MissingPermission(access.ViewEvents, row.Consumer) == "" {
-			answer.Items = append(answer.Items, reader.describe(row))
+			answer.Items = append(answer.Items, reader.describe(row, eventstate.StoredWait{}))
 		}
 	}
 	return handler.Out{Body: answer}, err
@@ -73,7 +74,7 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) 
 		return client.Event{}, problem.New(409, problem.CodeTransition,
 			"a flow for "+e.AggregateID+" would miss the event: leave it, and it is gone within a minute")
 	}
-	return s.eventReader(ctx).describe(e), nil
+	return s.eventReader(ctx).describe(e, eventstate.StoredWait{}), nil
 }
 
 // eventStatusOf reports a scheduled event as pending, because released clients accept only the known statuses. They can

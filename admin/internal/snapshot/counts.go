@@ -68,8 +68,8 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	t.stale = fresh.Stale
 	t.overtime = failures.Overtime()
 	for _, g := range records {
-		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.InOutbox, 0)
-		if g.Retryable > 0 {
+		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.InOutbox, g.Planned)
+		if g.Retryable > g.Planned {
 			t.retrying = append(t.retrying, retryingGroup{g.Subscription, g.ErrorCode, g.FirstSeenAt})
 		}
 	}

@@ -23,14 +23,14 @@ import (
 
 // The codes of a client.WaitReason.
 const (
-	noRelay          = "no_relay"
-	noSubscription   = "no_subscription"
-	noProcess        = "no_process"
-	paused           = "paused"
-	earlierEvent     = "earlier_event"
-	postponedInOrder = "postponed_in_order"
-	queued           = "queued"
-	unknown          = "unknown"
+	noRelay        = "no_relay"
+	noSubscription = "no_subscription"
+	noProcess      = "no_process"
+	paused         = "paused"
+	earlierEvent   = "earlier_event"
+	noHandler      = "no_handler"
+	queued         = "queued"
+	unknown        = "unknown"
 )
 
 // An Explainer tells the states of events for one request, and why they wait. It sends no query.
@@ -39,7 +39,7 @@ type Explainer struct {
 	mayView    bool // the caller may view subscriptions
 	facts      func() *subhealth.Facts
 	onlyTapped func() map[string]bool
-	postponed  func() map[string]bool
+	unstored   func() Unstored
 	runs       map[string]roster.Run // by event id: its owner's longest run
 	owners     map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
 }
@@ -58,7 +58,7 @@ func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explaine
 	x := &Explainer{snap: s, mayView: access.ActorOf(ctx).May(access.ViewSubscriptions), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
 	x.onlyTapped = sync.OnceValue(s.onlyTapped)
-	x.postponed = sync.OnceValue(s.PostponedAfterFailure)
+	x.unstored = sync.OnceValue(s.Unstored)
 	for _, run := range slices.Backward(s.Runs) {
 		if !run.Tap {
 			x.runs[run.EventID] = run
@@ -69,20 +69,23 @@ func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explaine
 
 // Explain returns the state of an unsettled row, the handler that runs on it, and why it waits. A published event that
 // has no copy yet is a pending row without an id.
-func (x *Explainer) Explain(r *outbox.Row) (state client.EventState, running client.RunningHandler, why client.WaitReason) {
+func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state client.EventState, running client.RunningHandler, why client.WaitReason) {
 	run, isRunning := x.runs[r.ID]
 	if isRunning {
 		running = subview.HandlerOf(run)
 	}
 	state = client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, isRunning))
-	if state == client.EventRetrying && x.postponed()[r.ID] {
-		return state, running, client.WaitReason{Code: postponedInOrder, Text: "It has failed earlier, but its handler has postponed it since."}
+	if !wait.InOrder && x.unstored().Postponed[r.ID] {
+		wait = eventstate.StoredWait{Kind: eventstate.WaitPostponed, InOrder: true}
+	}
+	if state == client.EventRetrying && wait.Kind == eventstate.WaitPostponed {
+		return state, running, postponement(r, wait)
 	}
 	if state != client.EventWaiting || x.snap.At.IsZero() {
 		return state, running, why
 	}
 	o := x.ownerOf(r.Consumer)
-	why = x.reason(r, o)
+	why = x.reason(r, wait, o)
 	if o != nil && x.mayView {
 		why.Subscription = o.Name
 		why.Service = o.service
@@ -90,8 +93,24 @@ func (x *Explainer) Explain(r *outbox.Row) (state client.EventState, running cli
 	return state, running, why
 }
 
+// postponement leaves out the handler's reason. That is the event's error, which not every caller may read.
+func postponement(r *outbox.Row, wait eventstate.StoredWait) client.WaitReason {
+	why := client.WaitReason{Code: eventstate.PostponedInOrder, Since: wait.Since.UTC()}
+	switch {
+	case !wait.InOrder:
+		why.Code = eventstate.Postponed
+		why.Until = r.NextRetryAt.UTC()
+		why.Text = "Its handler has asked to run it later. This is no failure."
+	case r.Status == outbox.StatusFailed:
+		why.Text = "It has failed earlier, but its handler has postponed it since."
+	default:
+		why.Text = "Its handler has postponed it, which is no failure. Later events of its aggregate wait for it."
+	}
+	return why
+}
+
 // reason names the first obstacle on the event's way.
-func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
+func (x *Explainer) reason(r *outbox.Row, wait eventstate.StoredWait, o *owner) client.WaitReason {
 	relayMissing := x.snap.Relay.Source != "" && x.snap.Relay.LeaseHolder == ""
 	switch {
 	case r.Held:
@@ -115,48 +134,14 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 			why.Text += " That event was skipped, but its handler is still running."
 		}
 		return why
-	case slices.Contains(x.facts().PostponedInOrder(o.Name).IDs, r.ID):
-		return client.WaitReason{Code: postponedInOrder, Text: "Its handler has postponed it, which is no failure. Later events of its aggregate wait for it."}
+	case wait.InOrder && wait.Kind == eventstate.WaitPostponed:
+		return postponement(r, wait)
+	case wait.Kind == eventstate.WaitNoHandler:
+		return client.WaitReason{Code: noHandler, Since: wait.Since.UTC(), Text: "It waits for a process of " + r.Consumer + " that has a handler for its type."}
 	case relayMissing:
 		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
 	}
 	return x.place(r, o)
-}
-
-// PostponedAfterFailure returns the events that an ordered owner has postponed, although their rows still show an earlier
-// failure.
-func (s *Snapshot) PostponedAfterFailure() map[string]bool {
-	ids, all := map[string]bool{}, roster.PostponedInOrder(s.Processes, s.At)
-	for i := range s.Subscriptions {
-		if sub := &s.Subscriptions[i]; sub.Kind == mesh.KindOwner {
-			for _, id := range all[sub.Name].FailedIDs {
-				ids[id] = true
-			}
-		}
-	}
-	return ids
-}
-
-// firstReportAfter is how long a new process may take to run the failed events, and to report their postponement.
-const firstReportAfter = 25 * time.Second
-
-// MayBePostponed returns the retrying events of the ordered owners for which no process reports postponements.
-func (s *Snapshot) MayBePostponed() map[string]bool {
-	ids := map[string]bool{}
-	for i := range s.Subscriptions {
-		sub := &s.Subscriptions[i]
-		reports := func(p roster.Process) bool {
-			info := p.Subscription(sub.Name)
-			return info != nil && info.Load != nil && s.At.Sub(p.SeenAt) <= roster.GoneAfter && s.At.Sub(p.StartedAt) >= firstReportAfter
-		}
-		if len(s.Blocked[sub.Name]) == 0 || sub.Kind != mesh.KindOwner || slices.ContainsFunc(s.Processes, reports) {
-			continue
-		}
-		for _, b := range s.Blocked[sub.Name] {
-			ids[b.Head.EventID] = true
-		}
-	}
-	return ids
 }
 
 // onlyTapped returns the consumers whose events the relay sends without an owner. It waits for an owner that has lost its

@@ -10,18 +10,12 @@ import (
 	"jetmesh/outbox"
 )
 
-// postponedAmong returns the ids of the rows that their handlers have postponed.
+// postponedAmong returns the ids of the retrying rows that their handlers have postponed.
 func postponedAmong(ctx context.Context, s *handler.Deps, rows []outbox.Row) (map[string]bool, error) {
-	var retrying []int64
-	for i := range rows {
-		if rows[i].Status == outbox.StatusFailed && rows[i].NextRetryAt != nil {
-			retrying = append(retrying, rows[i].Seq)
-		}
-	}
-	since, err := s.Schema.PostponedSince(ctx, s.DB, retrying)
+	waits, err := s.Waits(ctx, handler.Unsettled(rows))
 	ids := map[string]bool{}
 	for i := range rows {
-		if _, found := since[rows[i].Seq]; found {
+		if rows[i].Status == outbox.StatusFailed && waits[rows[i].Seq].Kind == eventstate.WaitPostponed {
 			ids[rows[i].ID] = true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
 )
 
@@ -48,7 +49,8 @@ waiting as (
 		order by tracked_status desc, seq desc limit 20000
 	) failed where next_retry_at is not null
 )
-select distinct on (w.consumer) w.consumer, w.id::text, retry, extract(epoch from now() - since)::float8, coalesce(head.id::text, '')
+select distinct on (w.consumer) w.consumer, w.id::text, retry, extract(epoch from now() - since)::float8, coalesce(head.id::text, ''),
+	coalesce((select ` + eventstate.WaitSQL + ` from {{schema}}.outbox o where o.id = w.id), '')
 from waiting w left join lateral (
 	select h.id from {{schema}}.outbox e, lateral (
 		select id, consumer, aggregate_type, status, next_retry_at from {{schema}}.outbox
@@ -71,10 +73,10 @@ var checkStalledEvents = check{"outbox.stalled", func(ctx context.Context, e *ex
 }}
 
 func scanStalled(row pgx.CollectableRow) (Finding, error) {
-	var consumer, id, head string
+	var consumer, id, head, wait string
 	var retry bool
 	var secs float64
-	if err := row.Scan(&consumer, &id, &retry, &secs, &head); err != nil {
+	if err := row.Scan(&consumer, &id, &retry, &secs, &head, &wait); err != nil {
 		return Finding{}, err
 	}
 	since := time.Duration(secs * float64(time.Second))
@@ -82,6 +84,9 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 	f.Subject = consumer
 	if retry {
 		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, formatAge(since))
+	}
+	if wait != "" {
+		f = f.fact("wait", wait)
 	}
 	if head != "" {
 		f = f.fact("retryingEventId", head)
@@ -106,10 +111,11 @@ func (e *examination) excusePlannedWaits(findings []Finding) {
 			if s.Kind != mesh.KindOwner || !slices.Contains(s.Consumers, f.Subject) {
 				continue
 			}
+			postponed := e.health.PostponedInOrder(s.Name) // by a running process. The ids are for release 0.7
 			switch run := e.health.LongRunBefore(s.Name, id, time.Duration(secs)*time.Second); {
 			case run != "":
 				f.Found = run + ", which is within its Timeout"
-			case slices.Contains(e.health.PostponedInOrder(s.Name).IDs, id):
+			case postponed.Events > 0 && f.Facts["wait"] == string(eventstate.WaitPostponed), slices.Contains(postponed.IDs, id):
 				f.Found = "its handler has postponed event " + id
 			case head != "" && s.Durable != nil && s.Durable.Ordered:
 				f.Found = "event " + id + " waits for the retry of event " + head

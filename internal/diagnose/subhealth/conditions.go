@@ -142,7 +142,7 @@ func (s *subject) stall() {
 		return // the Timeout says how long a handler may take
 	}
 	d, since := s.sub.Durable, s.backlogSince()
-	if d == nil || since.IsZero() || IsWebhooks(s.sub) || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
+	if d == nil || since.IsZero() || IsWebhooks(s.sub) || len(s.missingHandlers()) > 0 || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
 		return
 	}
 	if d.AckedAt.After(since) {
@@ -213,8 +213,9 @@ func (s *subject) relay() {
 }
 
 func (s *subject) retries() {
-	failed := s.failures.Retrying - s.failures.Planned - s.PostponedInOrder(s.sub.Name).Failed
-	if failed <= 0 {
+	failed := s.failures.Retrying - max(s.failures.Planned, s.PostponedInOrder(s.sub.Name).Failed) // only the latter knows those of 0.7
+	missing := s.missingHandlers()
+	if failed <= 0 && len(missing) == 0 {
 		s.postponements()
 		return
 	}
@@ -232,7 +233,9 @@ func (s *subject) retries() {
 			"If the cause is gone, this ends with their next retries"
 		c.Overtime = true
 	}
-	if since := s.failures.UnhandledSince; LacksHandler(since, s.Now) {
+	if len(missing) > 0 {
+		c = withMissingHandlers(c, missing, failed, s.Now)
+	} else if since := s.failures.UnhandledSince; LacksHandler(since, s.Now) {
 		c.Level = Attention
 		c.Since = since
 		c.Evidence += "; no process has a handler for some"
@@ -256,14 +259,6 @@ func (s *subject) postponements() {
 		c.Remedy = "the service's log has the reasons"
 	}
 	s.add(c)
-}
-
-// HandlerRemedy is the remedy for events whose type has no handler.
-const HandlerRemedy = "deploy a handler for the type, or skip the events; if it is a topic that is no longer wanted, run `jetmesh topics unsubscribe` first"
-
-// LacksHandler reports whether events have waited for a handler of their type for longer than a deploy takes.
-func LacksHandler(since, now time.Time) bool {
-	return !since.IsZero() && now.Sub(since) >= stalledAfter
 }
 
 // waitingAsPlanned counts the unacked messages that are retrying or postponed, and those behind a postponed one.
@@ -292,7 +287,7 @@ func (s *subject) remedyOfCause(own string) string {
 		own = fmt.Sprintf("its %d running and retrying events fill NATS's max_ack_pending, so raise that limit; or %s", d.AckPending, own)
 	}
 	for _, c := range s.found {
-		if c.Endpoint != "" && c.Replay == "" || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
+		if c.Endpoint != "" && c.Replay == "" || c.Unhandled || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
 			return c.Remedy
 		}
 		if c.State == Blocked && !c.Planned {

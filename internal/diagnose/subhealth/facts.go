@@ -40,8 +40,9 @@ type Facts struct {
 	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
 	poolHolders    map[string]string            // who holds the connections for which its events wait, in one process
 	postponed      map[string]roster.Postponed  // of ordered subscriptions
-	hasDefaults    map[string]bool              // all its running processes have mesh.Defaults; absent if none runs
-	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
+	missing        map[string][]roster.MissingHandler
+	hasDefaults    map[string]bool        // all its running processes have mesh.Defaults; absent if none runs
+	crashes        map[string][]time.Time // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
 	webhooksPull   bool                            // a process pulls for some endpoint or router
@@ -54,7 +55,7 @@ type Facts struct {
 type Failures struct {
 	Retrying, Exhausted int
 	Postponed           int           // among the retrying ones; they wait in Postgres
-	Planned             int           // among the postponed ones; their handler has asked for the wait, so they have not failed
+	Planned             int           // among the retrying ones; their handler has asked for the wait, so they are not failing
 	Overtime            view.Overtime // among the retrying ones; they have no attempts left
 	TimedOut            bool          // some are retrying after a timeout
 	UnhandledSince      time.Time     // since when events have waited for a handler of their type
@@ -78,6 +79,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.surplusSince = map[string]time.Time{}
 	f.poolHolders = map[string]string{}
 	f.postponed = roster.PostponedInOrder(processes, f.Now)
+	f.missing = roster.MissingHandlers(processes, f.Now)
 	f.hasDefaults = map[string]bool{}
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)

@@ -38,6 +38,8 @@ type Condition struct {
 	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed
 	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
 	Facts     map[string]any `json:"-"` // for doctor's JSON
+
+	MissingTypes []string `json:"-"` // of Unhandled: the types, if processes report them
 }
 
 // The states. Causes come before their consequences.

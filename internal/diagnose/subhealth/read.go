@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
@@ -119,6 +120,9 @@ func (f *Facts) readFailures(ctx context.Context, from Sources) (err error) {
 			if r.WaitsInOutbox {
 				n.Postponed++
 			}
+			if ledger.IsPostponed(r) {
+				n.Planned++
+			}
 		}
 		f.Failures[r.Subscription] = n
 	})
@@ -137,7 +141,7 @@ func failureRows(ctx context.Context, from Sources) ([]outbox.FailureGroup, erro
 
 // addPostponed adds the events that wait in their rows, as far as they outnumber those whose records say so.
 func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.SubscriptionState) {
-	inRows := map[string]int{}
+	inRows, planned := map[string]int{}, map[string]int{}
 	for _, g := range groups {
 		if g.Postponed == 0 {
 			continue
@@ -151,7 +155,8 @@ func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.Subscript
 			unrecorded := max(inRows[subs[i].Name]-n.Postponed, 0)
 			n.Retrying += unrecorded
 			n.Postponed += unrecorded
-			n.Planned += g.Planned
+			planned[subs[i].Name] += g.Planned
+			n.Planned = max(n.Planned, planned[subs[i].Name])
 			n.NoteRetrying(g.ErrorCode, g.FirstSeenAt)
 			f.Failures[subs[i].Name] = n
 		}
@@ -173,8 +178,9 @@ func CountFailures(view *mesh.View) (map[string]Failures, error) {
 		n := all[g.Subscription]
 		n.Retrying += g.Retryable
 		n.Postponed += g.InOutbox
+		n.Planned += g.Planned
 		n.Overtime = overtime[g.Subscription]
-		if g.Retryable > 0 {
+		if g.Retryable > g.Planned {
 			n.NoteRetrying(g.ErrorCode, g.FirstSeenAt)
 		}
 		n.Exhausted += g.Total - g.Retryable

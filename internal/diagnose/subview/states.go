@@ -58,6 +58,7 @@ func (r *RowCounts) States(consumers []string, processes []roster.Process) *clie
 		for _, c := range r.ByConsumer[consumer] {
 			*byState[c.State] += c.Events
 			sum.Planned += c.Planned
+			sum.PlannedInOrder += c.PlannedInOrder
 		}
 		sum.WithoutCopy += r.uncopied[consumer]
 	}
@@ -72,7 +73,7 @@ func (r *RowCounts) States(consumers []string, processes []roster.Process) *clie
 
 // StatesInNATS returns the states of a subscription without rows. c counts its messages and failure records.
 func StatesInNATS(name string, c client.Counts, runs []roster.Run, processes []roster.Process) *client.EventCounts {
-	states := &client.EventCounts{Waiting: c.Waiting, Retrying: c.Retrying, Exhausted: c.Exhausted, Skipped: c.Skipped}
+	states := &client.EventCounts{Waiting: c.Waiting, Retrying: c.Retrying, Planned: c.Planned, Exhausted: c.Exhausted, Skipped: c.Skipped}
 	for _, run := range runs {
 		if run.Subscription != name {
 			continue
@@ -86,6 +87,7 @@ func StatesInNATS(name string, c client.Counts, runs []roster.Run, processes []r
 			states.Running++
 		}
 	}
+	states.Planned = min(states.Planned, states.Retrying)
 	markUnreportedRuns(states, processes)
 	return states
 }
@@ -113,6 +115,7 @@ func AddStates(sum, c *client.EventCounts) {
 	sum.Running += c.Running
 	sum.Retrying += c.Retrying
 	sum.Planned += c.Planned
+	sum.PlannedInOrder += c.PlannedInOrder
 	sum.Exhausted += c.Exhausted
 	sum.Skipped += c.Skipped
 	sum.Handled += c.Handled

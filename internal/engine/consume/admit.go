@@ -410,10 +410,15 @@ func (d *delivery) undoStart(handlers context.Context) {
 	}
 	rec := d.currentRecord()
 	rec.Starts--
+	d.amendRecord(handlers, rec)
+}
+
+// amendRecord stores a change that no decision depends on, so it tries only once.
+func (d *delivery) amendRecord(handlers context.Context, rec *meshtype.Record) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
 	defer cancel()
 	if _, err := d.r.ledger.Store(ctx, rec, d.revision); err != nil {
-		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot remove the handler's start from the failure record")
+		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot note in the failure record that a run was no attempt")
 	}
 }
 
@@ -501,7 +506,12 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 
 // runsAlone reports whether the event has timed out before or may kill its process. Either would harm a whole batch.
 func (d *delivery) runsAlone() bool {
-	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
+	r := d.record
+	if r == nil {
+		return false
+	}
+	timedOut := len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == event.CodeTimeout
+	return timedOut || r.Starts > crashSuspectStarts
 }
 
 // hurryIfFollowed stops the wait for a full batch if a later event of the same ordered aggregate is queued behind this

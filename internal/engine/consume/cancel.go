@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/roster"
@@ -57,7 +58,7 @@ func (d *delivery) excuseIfCancelledLocked(abandoned bool) {
 		d.cancelled = roster.Succeeded
 	default:
 		d.cancelled = roster.Stopped
-		d.failure = &invoke.Failure{Code: event.CodeError, Text: cancelledText, Delay: cancelledRetryDelay, Postponed: true}
+		d.failure = &invoke.Failure{Code: event.CodeError, Text: cancelledText, Delay: cancelledRetryDelay, Postponed: true, Why: eventstate.WaitCancelled}
 	}
 }
 

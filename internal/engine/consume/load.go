@@ -101,6 +101,7 @@ func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.Subscrip
 			}
 		}
 		if r.sub.Budget == nil { // webhook endpoints have figures of their own
+			subs[i].MissingHandlers = pool.missing.list(r.sub.Name, pool.bus.Now())
 			subs[i].Load = r.load.read(r.usableSlots())
 			subs[i].Load.Ordered = r.order != nil
 			subs[i].ConnectionHolders = r.connectionHolders(subs[i].Load)
@@ -114,6 +115,9 @@ func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 	for i := range now {
 		was, is := &stored[i], &now[i]
 		waits := len(was.ConnectionHolders)+len(is.ConnectionHolders) > 0
+		if !slices.Equal(was.MissingHandlers, is.MissingHandlers) {
+			return true
+		}
 		if waits || is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
 			return true
 		}

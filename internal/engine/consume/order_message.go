@@ -48,6 +48,7 @@ type orderedMsg struct {
 	heapIndex     int       // 1 + the index in lanes.waiting; 0 if it is not there
 	delivery      *delivery // the delivery that is handling the message, if any
 	succeeded     bool      // the message's handler has succeeded
+	reported      reportedWait
 }
 
 // A latestDelivery is the reply subject and metadata of a message's latest delivery.

@@ -2,12 +2,9 @@ package consume
 
 import (
 	"cmp"
-	"errors"
 	"slices"
-	"strings"
 
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/meshtype"
 )
@@ -19,14 +16,6 @@ func (d *delivery) notePostponement(f *invoke.Failure) {
 	}
 	d.ordered.hasFailed.Store(d.record != nil && d.record.Status == meshtype.RecordFailed)
 	d.ordered.postponed.Store(isPlanned(f))
-}
-
-// isPlanned reports whether the application has asked for the wait. The function follow_failure tells the same of a row.
-func isPlanned(f *invoke.Failure) bool {
-	if f == nil || !f.Postponed || invoke.Cause(f) == nil {
-		return false
-	}
-	return !f.Outage && !f.NotCalled && !strings.HasPrefix(f.Code, "webhook_") && !errors.As(invoke.Cause(f), new(sibling.Fault))
 }
 
 // postponed describes the marked messages, or returns nil.

@@ -45,6 +45,7 @@ type Pool struct {
 	registrar    *subscriberRegistrar
 	meters       meters
 	handlers     handlerCache
+	missing      missingHandlers
 	notices      map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
 	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last

@@ -15,14 +15,6 @@ import (
 	"jetmesh/mesh/event"
 )
 
-func hasHandlerFor(s *roster.SubscriptionInfo, e *event.Event) bool {
-	types := s.Types
-	if s.Routes != nil {
-		types = s.Routes[e.Consumer]
-	}
-	return slices.Contains(types, e.Type) || slices.Contains(types, event.AnyType)
-}
-
 // errNoRoomForProcess means that the process was not registered, so that process records do not fill the bucket. A
 // killed process leaves its record behind, and only an admin server removes such records.
 var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/event"
@@ -80,7 +81,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		d.finish(handlers, settlement{answer: message.Nak})
 		return
 	case f != nil && f.Postponed:
-		d.undoStart(handlers)
+		d.recordWait(handlers, f)
 		d.count(attemptUncounted)
 		d.postpone(handlers, f, took)
 		return
@@ -272,6 +273,9 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	o.Code = rec.ErrorCode
 	o.Message = rec.ErrorMessage
 	o.Exhausted = rec.Exhausted
+	if !o.Succeeded() && !o.Exhausted {
+		o.Wait = eventstate.Wait(rec.Wait)
+	}
 	if n := len(rec.Attempts); n > 0 {
 		last := rec.Attempts[n-1]
 		o.Attempt = last.Number
@@ -342,6 +346,7 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 	o.Duration = took
 	o.RetryCount = d.currentRecord().RetryCount
 	o.RetryIn = f.Delay
+	o.Wait = f.Wait()
 	d.waitInRow(ctx, o)
 }
 
@@ -350,7 +355,9 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	if !d.hasRow() {
 		d.logPostponement(o)
-		d.finish(ctx, settlement{answer: d.nakAfter(o.RetryIn)})
+		s := d.reportWait(o)
+		s.answer = d.nakAfter(o.RetryIn)
+		d.finish(ctx, s)
 		return
 	}
 	o.Postponed = true

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/event"
@@ -57,14 +58,17 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 		}
 	}
 	key := s.Name + " " + e.Type
-	if h.announced(s.Name, e, time.Time{}) {
+	if h.announced(s.Name, e, pool.bus.Now().Add(-roster.GoneAfter)) {
 		delete(h.unhandled, key)
+		pool.missing.forget(s.Name, e)
 		f := invoke.Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
 		f.Postponed = true
+		f.Why = eventstate.WaitNoHandler
 		f.Delay = otherProcessDelay
 		return f
 	}
 	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
+	pool.missing.note(s.Name, e, pool.bus.Now())
 	now := time.Now()
 	met := h.unhandled[key]
 	if now.Sub(met.last) > max(s.AwaitHandler, unhandledTypeTTL) {
@@ -79,6 +83,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	h.unhandled[key] = met
 	if left := s.AwaitHandler - now.Sub(met.first); left > time.Millisecond {
 		f.Postponed = true
+		f.Why = eventstate.WaitNoHandler
 		f.Delay = min(left, handlerCacheRefreshInterval)
 	}
 	return f
@@ -101,6 +106,6 @@ func (h *handlerCache) read(ctx context.Context, pool *Pool) error {
 func (h *handlerCache) announced(subscription string, e *event.Event, after time.Time) bool {
 	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
 		s := p.Subscription(subscription)
-		return s != nil && hasHandlerFor(s, e) && p.SeenAt.After(after)
+		return s != nil && s.Handles(e.Consumer, e.Type) && p.SeenAt.After(after)
 	})
 }

@@ -31,6 +31,8 @@ type Values struct {
 
 	AwaitRepair    bool // ordered subscribers and flows wait after their database has lost work
 	ExhaustClashes bool // an event is exhausted, not dropped, if a lost event has had its key
+
+	RestartRetries bool // a handler's postponement restarts RetryFor and the attempts
 }
 
 // Newest is the release whose defaults the guide recommends.
@@ -57,6 +59,7 @@ func of08() Values {
 	v := of07()
 	v.AwaitRepair = true
 	v.ExhaustClashes = true
+	v.RestartRetries = true
 	return v
 }
 

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh/event"
 )
@@ -27,10 +28,20 @@ type Failure struct {
 	Postponed  bool          // the run does not count as an attempt
 	Outage     bool          // postponed with [sibling.ErrOutage]
 	NotCalled  bool          // postponed with [sibling.ErrNotCalled]
+	// Why is the kind of a postponement. Read it with [Failure.Wait].
+	Why eventstate.Wait
 
 	goType string // Go type of the error or panic value; empty for a plain text error
 	stack  string // stack trace of a panic
 	cause  error  // of a postponement
+}
+
+// Wait says why the event waits after this failure.
+func (f *Failure) Wait() eventstate.Wait {
+	if f.Postponed {
+		return f.Why
+	}
+	return eventstate.WaitRetry
 }
 
 // Cause returns the error with which a handler has postponed its event.
@@ -65,6 +76,10 @@ func classify(err error) *Failure {
 		f.Outage = errors.Is(err, sibling.ErrOutage)
 		f.cause = postponed.Err
 		f.NotCalled = errors.Is(err, sibling.ErrNotCalled)
+		f.Why = eventstate.WaitPostponed
+		if f.Outage || f.NotCalled || errors.As(postponed.Err, new(sibling.Fault)) {
+			f.Why = eventstate.WaitFault
+		}
 	}
 	if f.NotCalled {
 		f.Code = event.CodeTimeout

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -33,6 +34,11 @@ func InOvertime(r *meshtype.Record) bool {
 	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.FailingSince.IsZero() && SurplusFailures(r) >= 0
 }
 
+// IsPostponed reports whether the event has failed earlier, and its handler has postponed it since.
+func IsPostponed(r *meshtype.Record) bool {
+	return r.Status == meshtype.RecordFailed && !r.Exhausted && r.Wait == string(eventstate.WaitPostponed)
+}
+
 // NewRecord makes the record of an event that has not failed yet.
 func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Record {
 	return &meshtype.Record{
@@ -50,6 +56,7 @@ func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event
 	r.ErrorMessage = ""
 	r.Exhausted = false
 	r.WaitsInOutbox = false
+	r.Wait = ""
 	if f == nil {
 		r.FailingSince = time.Time{}
 	} else {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh/meshtype"
 )
@@ -19,6 +20,7 @@ type FailureGroup struct {
 	Fingerprint                                string // hash of the fields above, except Subscription, Source and Status
 	Total, Retryable                           int
 	InOutbox                                   int // among the retryable ones; their messages are acked
+	Planned                                    int // among the retryable ones; their handler has postponed them since
 	FirstSeenAt, LastSeenAt                    time.Time
 	NextRetryAt                                time.Time // earliest scheduled retry; zero if none
 	Sample                                     string    // id of the event that failed last in the largest variant
@@ -131,6 +133,9 @@ func (g *FailureGroup) add(r *meshtype.Record) {
 		g.Retryable++
 		if r.WaitsInOutbox {
 			g.InOutbox++
+		}
+		if ledger.IsPostponed(r) {
+			g.Planned++
 		}
 		if g.NextRetryAt.IsZero() || r.NextRetryAt.Before(g.NextRetryAt) {
 			g.NextRetryAt = r.NextRetryAt

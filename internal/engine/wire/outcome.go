@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -27,6 +28,10 @@ type Outcome struct {
 	Postponed  bool          `json:"later,omitempty"` // the message is acked, and the relay republishes the row
 	Counted    bool          `json:"cnt,omitempty"`   // although Postponed is set, the run was a failed attempt
 
+	// Wait says why the event waits for another run. With Working, it is the report of an ordered subscriber, which keeps
+	// the message: see [WaitReport].
+	Wait eventstate.Wait `json:"wait,omitempty"`
+
 	// Working marks a progress report from a handler that is still running. A relay of release 0.1 reads the report as a
 	// postponed attempt 0, which changes nothing.
 	Working *sibling.WorkingOn `json:"working,omitempty"`
@@ -45,6 +50,13 @@ type Outcome struct {
 	// Earlier holds as many of the record's previous failed attempts as fit. Their own outcomes may arrive after this
 	// one, or be lost.
 	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
+}
+
+// WaitReport returns the outcome which says that an event waits in its process, for the given attempt. To a relay before
+// 0.8 it is a report that attempt 0 is running, which changes no row. As a postponement, it would make that relay send the
+// event again, behind the later events of its aggregate.
+func WaitReport(id string, generation, attempt int, kind eventstate.Wait) Outcome {
+	return Outcome{EventID: id, Postponed: true, Wait: kind, Working: &sibling.WorkingOn{Generation: generation, WaitsFor: attempt}}
 }
 
 // CodeHeld is the Code of a postponed outcome that returns an event to its row, because its predecessor is not known to

@@ -21,14 +21,15 @@ const (
 	MaxFailedIDs    = 1000
 )
 
-// Postponed describes the events that an ordered subscription's handlers have postponed. They wait in the process, and
-// nothing else stores that. It has no reasons, because erasure would miss them.
+// Postponed counts the events that an ordered subscription's handlers have postponed, in all outboxes. They wait in the
+// process.
 type Postponed struct {
-	Events    int      `json:"events"`
-	Followers int      `json:"followers,omitempty"` // later events of their aggregates
-	IDs       []string `json:"ids"`                 // the oldest first
-	// Failed counts those of Events that have failed earlier. Their rows and records still show that failure.
-	Failed    int      `json:"failed,omitempty"`
+	Events    int `json:"events"`
+	Followers int `json:"followers,omitempty"` // later events of their aggregates
+	Failed    int `json:"failed,omitempty"`    // those of Events that have failed earlier
+
+	// Release 0.7 stores no such postponement in the event's row or record, and has only these lists, the oldest first.
+	IDs       []string `json:"ids"`
 	FailedIDs []string `json:"failedIds,omitempty"`
 }
 

@@ -75,6 +75,8 @@ type SubscriptionInfo struct {
 
 	// ConnectionHolders is set while events wait for the connections that the handlers share. It is empty before 0.8.
 	ConnectionHolders ConnectionHolders `json:"connectionHolders,omitempty"`
+	// MissingHandlers lists up to ten event types that wait, because no process handles them. It is empty before 0.8.
+	MissingHandlers []MissingHandler `json:"missingHandlers,omitempty"`
 
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`

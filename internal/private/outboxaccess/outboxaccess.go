@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
@@ -22,6 +23,8 @@ var Private = sibling.Outbox.(interface {
 	// leaves them out.
 	Refill(ctx context.Context, o outbox.Operator, subscription, consumer string, from, to time.Time, opts outbox.RefillOptions,
 		sentOnly bool) (done outbox.Refilled, sentEarlier int, err error)
+	// Waits returns why rows wait for another run, by their seq. It leaves out the rows that do not say.
+	Waits(ctx context.Context, s outbox.Schema, db outbox.Querier, seqs []int64) (map[int64]eventstate.StoredWait, error)
 	// CopyNotes copies a consumer's inbox notes from one subscription to another, in the operator's database.
 	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
 	// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.

@@ -43,13 +43,17 @@ update {{schema}}.outbox o set
 	locked_by = ($13::text[])[u.instance], locked_at = u.started_at, started_at = u.started_at, duration_ms = u.duration_ms,
 	stream_seq = case when u.generation = o.generation and o.tracked_status in ('dispatching', 'failed') then coalesce(o.stream_seq, u.stream_seq) else u.stream_seq end,
 	published_at = coalesce(o.published_at, u.published_at), updated_at = now(),
-	settled_at = case when u.status = 'dispatched' then now() end, unowned = nullif(o.unowned, true)
+	settled_at = case when u.status = 'dispatched' then now() end, unowned = nullif(o.unowned, true),
+	wait_kind = case when ` + reportCameFirst + ` then o.wait_kind else u.wait end,
+	wait_after = case when ` + reportCameFirst + ` then o.wait_after when u.wait is not null then array[u.generation, u.attempt] end,
+	wait_since = case when ` + reportCameFirst + ` then o.wait_since end
 from (
 	select id, coalesce(generation, 0) as generation, attempt, case when code is null then 'dispatched' else 'failed' end as status,
-		coalesce(retry_count, 0) as retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed
+		coalesce(retry_count, 0) as retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed, nullif(wait, '') as wait
 	from (select unnest($1::uuid[]), unnest($2::int[]), unnest($3::int[]), unnest($4::int[]), unnest($5::float8[]), unnest($6::text[]), unnest($7::text[]),
-		unnest($8::int[]), unnest($9::timestamptz[]), unnest($10::float8[]), unnest($11::bigint[]), unnest($12::timestamptz[]), unnest($14::bool[]))
-		as c (id, generation, attempt, retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed)
+		unnest($8::int[]), unnest($9::timestamptz[]), unnest($10::float8[]), unnest($11::bigint[]), unnest($12::timestamptz[]), unnest($14::bool[]),
+		unnest($15::text[]))
+		as c (id, generation, attempt, retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed, wait)
 ) u
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
 		or u.generation = o.generation and u.status = 'dispatched'
@@ -173,6 +177,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	rows := newSettleColumns(capacity)
 	var failed attemptColumns
 	var working runningColumns
+	waits := waitReports{}
 	var unsure []string
 	var unsureGenerations []int
 	var unsureSeqs []int64
@@ -186,6 +191,10 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			o := &a.batch.Outcomes[i]
 			if why := checkOutcome(o); why != nil {
 				s.log.Error().Err(why).Str("event_id", o.EventID).Msg("outcome cannot be stored, ignored")
+				continue
+			}
+			if o.Working != nil && o.Wait != "" {
+				waits.add(o)
 				continue
 			}
 			if o.Working != nil {
@@ -242,7 +251,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	if update == settleRows && rows.allFirstSuccesses() {
 		seqs = s.publisher.seqsOf(rows.ids)
 	}
-	alone := len(failed.ids)+len(working.ids)+len(commands.ids)+len(preSessionSuccesses) == 0
+	alone := len(failed.ids)+len(working.ids)+len(waits)+len(commands.ids)+len(preSessionSuccesses) == 0
 	switch {
 	case seqs == nil:
 		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
@@ -258,6 +267,9 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	}
 	if len(working.ids) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(recordRunning), working.args()...)
+	}
+	if len(waits) > 0 {
+		batch.Queue(s.cfg.Schema.SQL(recordWaits), waits.args()...)
 	}
 	if len(commands.ids) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(updateCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)

@@ -25,6 +25,9 @@ func checkOutcome(o *wire.Outcome) error {
 			return fmt.Errorf("number of an earlier attempt, %d in generation %d, is out of range", a.Number, a.Generation)
 		}
 	}
+	if w := o.Working; w != nil && (outside(w.Generation) || outside(w.Attempt) || outside(w.WaitsFor)) {
+		return fmt.Errorf("a number of the report %+v is out of range", *w)
+	}
 	if o.StreamSeq > math.MaxInt64 {
 		return fmt.Errorf("stream sequence %d is out of range", o.StreamSeq)
 	}
@@ -45,6 +48,7 @@ type settleColumns struct {
 	streamSeqs            []int64
 	published             []time.Time
 	postponed             []bool
+	waits                 []string
 }
 
 func newSettleColumns(capacity int) settleColumns {
@@ -53,6 +57,7 @@ func newSettleColumns(capacity int) settleColumns {
 		retryCounts: make([]int, 0, capacity), retryIn: make([]*float64, 0, capacity), codes: make([]*string, 0, capacity), messages: make([]*string, 0, capacity),
 		instance: make([]int, 0, capacity), started: make([]time.Time, 0, capacity), durations: make([]float64, 0, capacity),
 		streamSeqs: make([]int64, 0, capacity), published: make([]time.Time, 0, capacity), postponed: make([]bool, 0, capacity),
+		waits: make([]string, 0, capacity),
 	}
 }
 
@@ -71,6 +76,7 @@ func (c *settleColumns) add(o *wire.Outcome, instance string) int {
 	c.streamSeqs = append(c.streamSeqs, 0)
 	c.published = append(c.published, time.Time{})
 	c.postponed = append(c.postponed, false)
+	c.waits = append(c.waits, "")
 	c.set(at, o, instance)
 	return at
 }
@@ -103,6 +109,7 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.streamSeqs[at] = int64(o.StreamSeq)
 	c.published[at] = o.PublishedAt
 	c.postponed[at] = o.Postponed
+	c.waits[at] = store.CleanText(string(o.Wait))
 }
 
 // supersededBy reports whether o supersedes the outcome at index at.
@@ -127,11 +134,12 @@ func (c *settleColumns) exhausted(at int) bool { return !c.succeeded(at) && c.re
 // with null.
 func (c *settleColumns) args() []any {
 	generations, retryCounts := c.generations, c.retryCounts
-	retryIn, codes, messages := c.retryIn, c.codes, c.messages
+	retryIn, codes, messages, waits := c.retryIn, c.codes, c.messages, c.waits
 	if !slices.ContainsFunc(codes, func(code *string) bool { return code != nil }) {
 		retryIn = nil
 		codes = nil
 		messages = nil
+		waits = nil
 	}
 	positive := func(n int) bool { return n > 0 }
 	if !slices.ContainsFunc(generations, positive) {
@@ -144,7 +152,7 @@ func (c *settleColumns) args() []any {
 	if !slices.Contains(postponed, true) {
 		postponed = nil
 	}
-	return []any{store.UUIDs(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed}
+	return []any{store.UUIDs(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed, waits}
 }
 
 // allFirstSuccesses reports whether every event succeeded at its first attempt.

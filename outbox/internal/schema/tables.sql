@@ -75,7 +75,10 @@ create table {{schema}}.outbox (
     command_ended   boolean, -- of a compensation command: unless it has ended, it comes back when JetStream's store is lost
     unowned         boolean, -- true: dispatched to taps alone, because its consumer had no owner; false: then handed over to one
     log_position    bigint, -- of a subscriber's copy: the position of its published event
-    logged_at       timestamptz -- and that event's numbered_at
+    logged_at       timestamptz, -- and that event's numbered_at
+    wait_kind       text, -- why the event waits for another run; see eventstate.Wait
+    wait_after      integer[], -- the generation and attempt for which that holds
+    wait_since      timestamptz -- set if the event waits in the process of an ordered subscriber
 ) with (
     -- Vacuum by what changes, not by what the table has gathered: at the default of 20 % a
     -- table of ten million rows is left alone until two million are dead.
@@ -219,7 +222,8 @@ create table {{schema}}.failure (
     error_code      text not null,
     variant         text collate "C" not null default 'none', -- see error_variant()
     error_text      text, -- a copy, so that a search does not read the outbox's wide rows
-    planned         boolean not null default false -- its handler asked for a later delivery, which was no attempt
+    planned         boolean not null default false, -- its handler asked for a later delivery, which was no attempt
+    planned_in_order boolean not null default false -- likewise, but it waits in its process. Release 0.7 counts those apart
 ) with (autovacuum_vacuum_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05);
 create index failure_failed_at on {{schema}}.failure (failed_at, seq);
 

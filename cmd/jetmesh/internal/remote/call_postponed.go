@@ -7,7 +7,7 @@ import (
 )
 
 // setApartPostponed gives the postponed events of an answer a state of their own on a terminal. The API counts them as
-// retrying, and so do pipes. answer is a pointer.
+// retrying or waiting, and so do pipes. answer is a pointer.
 func (c *adminCall) setApartPostponed(answer any) {
 	if !c.terminal() {
 		return
@@ -34,8 +34,10 @@ func (c *adminCall) setApartPostponed(answer any) {
 }
 
 func namePostponed(state *client.EventState, why *client.WaitReason) {
-	if why.Code == eventstate.Postponed {
+	if eventstate.IsPostponement(why.Code) {
 		*state = eventstate.Postponed
+	}
+	if *state == eventstate.Postponed && !why.Since.IsZero() {
 		why.Text = "Postponed for " + elapsed(why.Since) + " so far. " + why.Text
 	}
 }

@@ -87,7 +87,7 @@ func subscriberStates(e *client.PublishedEvent) operate.DualText {
 		counts[c.State] = c.Count - c.Planned
 		if c.Planned > 0 {
 			shown = append(shown, eventstate.Postponed)
-			counts[eventstate.Postponed] = c.Planned
+			counts[eventstate.Postponed] += c.Planned
 		}
 	}
 	var terminal []string

@@ -64,10 +64,10 @@ func countOf(c *client.EventCounts, name string, n int) string {
 func statesText(c *client.EventCounts) string {
 	var parts []string
 	add := func(state string, n int) { parts = append(parts, countOf(c, state, n)+" "+state) }
-	add(eventstate.Waiting, c.Waiting)
+	add(eventstate.Waiting, c.Waiting-c.PlannedInOrder)
 	add(eventstate.Running, c.Running)
-	if c.Planned > 0 {
-		add(eventstate.Postponed, c.Planned)
+	if postponed := c.Planned + c.PlannedInOrder; postponed > 0 {
+		add(eventstate.Postponed, postponed)
 	}
 	add(eventstate.Retrying, c.Retrying-c.Planned)
 	add(eventstate.Exhausted, c.Exhausted)

@@ -1,0 +1,25 @@
+package handler
+
+import (
+	"context"
+
+	"jetmesh/internal/eventstate"
+	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/outbox"
+)
+
+// Waits returns why rows wait for another run, by their seq.
+func (d *Deps) Waits(ctx context.Context, seqs []int64) (map[int64]eventstate.StoredWait, error) {
+	return outboxaccess.Private.Waits(ctx, d.Schema, d.DB, seqs)
+}
+
+// Unsettled returns the seqs of the rows that may run again.
+func Unsettled(rows []outbox.Row) (seqs []int64) {
+	for i := range rows {
+		state := eventstate.Of(rows[i].Status, rows[i].NextRetryAt != nil, false)
+		if state == eventstate.Waiting || state == eventstate.Retrying {
+			seqs = append(seqs, rows[i].Seq)
+		}
+	}
+	return seqs
+}
