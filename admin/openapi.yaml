@@ -4622,6 +4622,7 @@ components:
             relay-silent and outbox-unanswered occur only with outbox=*.
         text: {type: string, description: in a sentence}
         plannedText: {type: string, description: 'of events-failing: present if the events are only postponed, and says so. Show it to people in place of text'}
+        displayText: {type: string, description: 'text, with the states that lists show; absent if it is the same'}
         remedy: {type: string, description: 'what to do, in a sentence or two'}
         needsPerson: {type: boolean, description: 'false: it is retried, or ends by itself'}
         count: {type: integer, description: 'of events, commands, sagas or messages'}
@@ -5227,5 +5228,5 @@ components:
               subscription: {type: string}
               status: {type: string}
               summary: {type: string}
-              details: {type: object, description: 'with outbox=*, details.outbox is the name of the item''s outbox', additionalProperties: true}
+              details: {type: object, description: 'with outbox=*, details.outbox is the name of the item''s outbox. details.displayText is the summary with the states that lists show, if that differs', additionalProperties: true}
         asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}

@@ -1239,8 +1239,11 @@ type Cause struct {
 	Consumer   string `json:"consumer,omitempty,omitzero"`
 
 	// Count of events, commands, sagas or messages
-	Count      int    `json:"count,omitempty,omitzero"`
-	EndpointId string `json:"endpointId,omitempty,omitzero"`
+	Count int `json:"count,omitempty,omitzero"`
+
+	// DisplayText text, with the states that lists show; absent if it is the same
+	DisplayText string `json:"displayText,omitempty,omitzero"`
+	EndpointId  string `json:"endpointId,omitempty,omitzero"`
 
 	// Error of a failure group its pattern, where an asterisk stands for numbers, ids and quoted values; else the latest one
 	Error     string `json:"error,omitempty,omitzero"`
@@ -4197,7 +4200,7 @@ type Trace struct {
 		At        time.Time `json:"at"`
 		CommandId string    `json:"commandId,omitempty,omitzero"`
 
-		// Details with outbox=*, details.outbox is the name of the item's outbox
+		// Details with outbox=*, details.outbox is the name of the item's outbox. details.displayText is the summary with the states that lists show, if that differs
 		Details map[string]interface{} `json:"details,omitempty,omitzero"`
 		EventId string                 `json:"eventId,omitempty,omitzero"`
 		Kind    TraceItemsKind         `json:"kind"`

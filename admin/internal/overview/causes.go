@@ -22,12 +22,12 @@ import (
 
 // eventCauses adds overdue scheduled events, stalled topics and the groups of failed events. Events that are only
 // waiting for a webhook endpoint are left to webhookCauses.
-func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts) {
-	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
-	o.Causes = append(o.Causes, recurringCauses(snap.Recurring)...)
-	o.Causes = append(o.Causes, heldCauses(snap)...)
-	o.Causes = append(o.Causes, lostRowCauses(snap.LostRows)...)
-	o.Causes = append(o.Causes, rewindCauses(snap, facts)...)
+func (s *Handlers) eventCauses(ctx context.Context, o *draft, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts) {
+	o.add(overdueCauses(snap.Overdue)...)
+	o.add(recurringCauses(snap.Recurring)...)
+	o.add(heldCauses(snap)...)
+	o.add(lostRowCauses(snap.LostRows)...)
+	o.add(rewindCauses(snap, facts)...)
 	topicCauses(o, snap)
 	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(ctx, mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
@@ -44,21 +44,21 @@ func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *sn
 			groups = append(groups, ops.GroupOfRows(&snap.Failures[i], snap.Relay.Source))
 		}
 	}
-	o.Causes = append(o.Causes, failureCauses(groups, snap.Owners(), t)...)
-	o.Causes = append(o.Causes, postponedCauses(groups, snap, facts)...)
+	o.add(failureCauses(groups, snap.Owners(), t)...)
+	o.add(postponedCauses(groups, snap, facts)...)
 }
 
 // overdueCauses returns a cause for each group of overdue scheduled events. It reuses the code of waiting events,
 // because released clients accept only the known codes. errorCode tells the two apart.
-func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
+func overdueCauses(groups []overdue.Group) (causes []cause) {
 	for _, g := range groups {
 		command := "scheduled ls"
 		if g.Consumer != "" { // a scheduled publish has no consumer
 			command += " --consumer " + g.Consumer
 		}
-		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
+		causes = append(causes, codedCause(client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
 			Text: fmt.Sprintf("The %s is overdue: %s.", g.Subject(), g.Why()), ErrorCode: g.Reason, Error: g.Why(),
-			Consumer: g.Consumer, EventType: g.Type, SampleId: g.ID, Command: command + " --type " + g.Type})
+			Consumer: g.Consumer, EventType: g.Type, SampleId: g.ID, Command: command + " --type " + g.Type}))
 	}
 	return causes
 }
@@ -67,7 +67,7 @@ func overdueCauses(groups []overdue.Group) (causes []client.Cause) {
 const aggregateHeld = "aggregate_held"
 
 // heldCauses returns a cause for each consumer with held aggregates, naming the oldest.
-func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
+func heldCauses(snap *snapshot.Snapshot) (causes []cause) {
 	byConsumer := map[string][]outbox.HeldAggregate{}
 	for _, h := range snap.Held {
 		if h.Head != "" && !h.HeadInProgress { // an aggregate without a head is about to be released
@@ -87,19 +87,20 @@ func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 		}
 		c := client.Cause{
 			Kind: "events", Code: client.EventsWaiting, ErrorCode: aggregateHeld, NeedsPerson: true, Text: fmt.Sprintf("%s held in %s.", subject, consumer),
-			Consumer: consumer, Since: snap.At.Add(-first.Oldest), SampleId: first.Head, Command: "events show " + first.Head,
+			DisplayText: fmt.Sprintf("%s waiting in %s, behind an exhausted event.", subject, consumer),
+			Consumer:    consumer, Since: snap.At.Add(-first.Oldest), SampleId: first.Head, Command: "events show " + first.Head,
 		}
 		for _, h := range held {
 			c.Count += int(h.Events)
 		}
-		causes = append(causes, c)
+		causes = append(causes, codedCause(c))
 	}
 	return causes
 }
 
-func (s *Handlers) commandCauses(ctx context.Context, o *client.Overview) {
+func (s *Handlers) commandCauses(ctx context.Context, o *draft) {
 	if !s.CommandView.Freshness().Stale { // in a stale view, every open command becomes overdue
-		o.Causes = append(o.Causes, overdueCommandCauses(s.CommandView.Overdue())...)
+		o.add(overdueCommandCauses(s.CommandView.Overdue())...)
 	}
 	groups, failing := s.CommandView.Exhausted(), s.CommandView.Failing()
 	if len(groups) == 0 && len(failing) == 0 {
@@ -108,53 +109,53 @@ func (s *Handlers) commandCauses(ctx context.Context, o *client.Overview) {
 	hidden := s.HiddenByOutbox(ctx).All
 	for _, g := range failing {
 		c := &g.Sample
-		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_failing", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
+		o.add(codedCause(client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_failing", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
 			Consumer: c.Consumer, EventType: c.Type, SampleId: c.ID, Error: hidden.Text(c.ErrorMessage),
 			Text:    fmt.Sprintf("Command %s keeps failing in %s (%d retrying).", c.Type, c.Consumer, g.Total),
 			Remedy:  sentence(doctor.FailingCommandAdvice),
-			Command: "commands ls --status failed --consumer " + c.Consumer + " --type " + c.Type})
+			Command: "commands ls --status failed --consumer " + c.Consumer + " --type " + c.Type}))
 	}
 	for _, g := range groups {
-		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
+		o.add(newCause(commandsExhausted, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: hidden.Text(g.Latest.ErrorMessage), SampleId: g.Latest.ID,
 			Text:    fmt.Sprintf("Command %s is failing in %s (%d exhausted).", g.Latest.Type, g.Latest.Consumer, g.Total),
-			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type})
+			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type}))
 	}
 }
 
 // overdueCommandCauses returns a cause for each group of overdue commands. Its code is that of [overdueCauses].
-func overdueCommandCauses(groups []command.OverdueGroup) (causes []client.Cause) {
+func overdueCommandCauses(groups []command.OverdueGroup) (causes []cause) {
 	for _, g := range groups {
 		c := &g.Sample
-		causes = append(causes, client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_overdue", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
+		causes = append(causes, codedCause(client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_overdue", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
 			Consumer: c.Consumer, EventType: c.Type, SampleId: c.ID,
 			Text:    fmt.Sprintf("Command %s is overdue in %s (%d waiting).", c.Type, c.Consumer, g.Total),
 			Remedy:  sentence(doctor.OverdueCommandAdvice),
-			Command: "commands ls --status " + c.Status + " --consumer " + c.Consumer + " --type " + c.Type})
+			Command: "commands ls --status " + c.Status + " --consumer " + c.Consumer + " --type " + c.Type}))
 	}
 	return causes
 }
 
-func sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {
-	o.Causes = append(o.Causes, flowCauses(snap.Flows.Groups)...)
+func sagaCauses(o *draft, snap *snapshot.Snapshot) {
+	o.add(flowCauses(snap.Flows.Groups)...)
 	if n := len(snap.DeadSagas.Items); n > 0 {
 		more := ""
 		if snap.DeadSagas.NextCursor != "" {
 			more = "More than "
 		}
 		oldest := &snap.DeadSagas.Items[n-1]
-		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + quantity.Of(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
-			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
+		o.add(codedCause(client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + quantity.Of(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
+			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"}))
 	}
 }
 
 // recurringCauses returns a cause for each trouble of recurring events. Its code is that of [overdueCauses].
-func recurringCauses(groups []recurring.Group) (causes []client.Cause) {
+func recurringCauses(groups []recurring.Group) (causes []cause) {
 	for _, g := range groups {
 		what, _ := g.Explain()
-		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count,
+		causes = append(causes, codedCause(client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count,
 			Text: "The " + g.Text() + ".", ErrorCode: "recurring_" + g.Trouble, Error: what,
-			Consumer: g.Consumer, EventType: g.EventType, SampleId: g.Name, Command: "recurring show " + g.Name})
+			Consumer: g.Consumer, EventType: g.EventType, SampleId: g.Name, Command: "recurring show " + g.Name}))
 	}
 	return causes
 }

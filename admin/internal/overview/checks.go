@@ -33,10 +33,10 @@ type reportFunc func(ctx context.Context, answering, relayInTrouble bool) (repor
 
 // checkCauses adds what doctor finds wrong with the servers. An unreachable server has a cause already, which gets
 // doctor's error and remedy.
-func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, latestReport reportFunc) {
+func (s *Handlers) checkCauses(ctx context.Context, o *draft, snap *snapshot.Snapshot, latestReport reportFunc) {
 	o.Checked = true
 	answering := snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer)
-	report, tooOld := latestReport(ctx, answering, slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.Kind == "relay" }))
+	report, tooOld := latestReport(ctx, answering, slices.ContainsFunc(o.causes, func(c cause) bool { return c.Kind == "relay" }))
 	unknown := time.Since(report.AsOf) > tooOld
 	if unknown {
 		report.Findings = nil
@@ -51,16 +51,15 @@ func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *sn
 		}
 		addFinding(o, snap, f)
 	}
-	for i, c := range o.Causes {
-		server, _, _ := strings.Cut(c.Text, " ")
-		if err := snap.Errors[server]; c.Kind == "server" && c.Remedy == "" && err != nil && access.ActorOf(ctx).May(access.ViewDoctor) {
-			o.Causes[i].Remedy = sentence("a query of this admin server fails: " + lasterror.Text(err))
+	for server, condition := range awayCondition {
+		if c, err := o.find(condition), snap.Errors[server]; c != nil && c.Remedy == "" && err != nil && access.ActorOf(ctx).May(access.ViewDoctor) {
+			c.Remedy = sentence("a query of this admin server fails: " + lasterror.Text(err))
 		}
 	}
 	if unknown && answering {
-		o.Causes = append(o.Causes, client.Cause{
+		o.add(codedCause(client.Cause{
 			Kind: "relay", Code: client.EventsWaiting, ErrorCode: ChecksUnknown, Source: snap.Relay.Source, Text: "Some checks of the servers got no answer in time.", Command: "doctor",
-		})
+		}))
 	}
 }
 
@@ -92,16 +91,15 @@ func (s *Handlers) backgroundReport(ctx context.Context, _, _ bool) (client.Doct
 	return s.outages.latest(ctx, maxAge), 2 * calmBackgroundAge
 }
 
-func addFinding(o *client.Overview, snap *snapshot.Snapshot, f client.DoctorFinding) {
+func addFinding(o *draft, snap *snapshot.Snapshot, f client.DoctorFinding) {
 	server, source := snapshot.PostgresServer, snap.Relay.Source
 	if doctor.IsOfNATS(f.Check) {
 		server = snapshot.NATSServer
 		source = ""
 	}
 	text := strings.TrimSpace(f.Check+" "+f.Subject) + ": " + f.Found + "."
-	away := slices.IndexFunc(o.Causes, func(c client.Cause) bool { return c.Kind == "server" && strings.HasPrefix(c.Text, server) })
-	if away >= 0 {
-		if c := &o.Causes[away]; c.Error == "" {
+	if c := o.find(awayCondition[server]); c != nil {
+		if c.Error == "" {
 			c.Error = f.Found
 			c.Remedy = text + " " + sentence(f.Advice)
 			if !strings.HasSuffix(f.Check, ".connection") {
@@ -113,7 +111,7 @@ func addFinding(o *client.Overview, snap *snapshot.Snapshot, f client.DoctorFind
 	c := client.Cause{
 		Kind: "relay", Code: client.EventsWaiting, ErrorCode: checkFailed + f.Check, NeedsPerson: true, Source: source, Text: text, Remedy: sentence(f.Advice), Command: "doctor",
 	}
-	if !slices.ContainsFunc(o.Causes, func(other client.Cause) bool { return other.ErrorCode == c.ErrorCode && other.Remedy == c.Remedy }) {
-		o.Causes = append(o.Causes, c) // one cause stands for all streams that share a remedy
+	if !slices.ContainsFunc(o.causes, func(other cause) bool { return other.ErrorCode == c.ErrorCode && other.Remedy == c.Remedy }) {
+		o.add(codedCause(c)) // one cause stands for all streams that share a remedy
 	}
 }

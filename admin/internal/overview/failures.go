@@ -44,7 +44,7 @@ func byType(groups []client.FailureGroup, owners map[string]string, keep func(*c
 
 // failureCauses returns a cause for each event type that fails in a subscription. Its failure groups are one problem to
 // whoever is on call, and often differ only by a name in the error. owners maps consumers to their subscriptions.
-func failureCauses(groups []client.FailureGroup, owners map[string]string, t *snapshot.Tally) (causes []client.Cause) {
+func failureCauses(groups []client.FailureGroup, owners map[string]string, t *snapshot.Tally) (causes []cause) {
 	for _, of := range byType(groups, owners, func(g *client.FailureGroup) bool { return g.Planned == 0 || g.Planned != g.Total }) {
 		causes = append(causes, failureCause(of.groups, of.subscription, t))
 	}
@@ -52,7 +52,7 @@ func failureCauses(groups []client.FailureGroup, owners map[string]string, t *sn
 }
 
 // postponedCauses returns a cause for each event type that a handler has postponed.
-func postponedCauses(groups []client.FailureGroup, snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []client.Cause) {
+func postponedCauses(groups []client.FailureGroup, snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []cause) {
 	for _, of := range byType(groups, snap.Owners(), func(g *client.FailureGroup) bool { return g.Planned > 0 }) {
 		sub := &mesh.SubscriptionState{Name: of.subscription}
 		if i := slices.IndexFunc(snap.Subscriptions, func(s mesh.SubscriptionState) bool { return s.Name == of.subscription }); i >= 0 {
@@ -62,7 +62,7 @@ func postponedCauses(groups []client.FailureGroup, snap *snapshot.Snapshot, fact
 		if facts.CountsPostponedAsRetrying(sub) {
 			c = asRetrying(&c, of)
 		}
-		causes = append(causes, c)
+		causes = append(causes, newCause(eventsPostponed, c))
 	}
 	return causes
 }
@@ -76,7 +76,7 @@ func asRetrying(postponed *client.Cause, of typeGroups) client.Cause {
 		g.Total = g.Planned
 		g.Planned, g.Exhausted = 0, 0
 	}
-	c := failureCause(groups, of.subscription, &snapshot.Tally{})
+	c := failureCause(groups, of.subscription, &snapshot.Tally{}).Cause
 	c.PlannedText = postponed.Text
 	c.Command = postponed.Command
 	return c
@@ -117,7 +117,7 @@ func reasonOf(c *client.Cause) string {
 }
 
 // failureCause sums up the groups of one type. The group with the most exhausted events supplies the error.
-func failureCause(groups []client.FailureGroup, subscription string, t *snapshot.Tally) client.Cause {
+func failureCause(groups []client.FailureGroup, subscription string, t *snapshot.Tally) cause {
 	g := slices.MaxFunc(groups, func(a, b client.FailureGroup) int {
 		return cmp.Or(a.Exhausted-b.Exhausted, a.Total-b.Total, strings.Compare(b.Fingerprint, a.Fingerprint))
 	})
@@ -145,11 +145,15 @@ func failureCause(groups []client.FailureGroup, subscription string, t *snapshot
 	if !several {
 		c.Fingerprint = g.Fingerprint
 	}
-	c.NeedsPerson = c.Exhausted > 0
+	condition := eventsRetrying
 	if c.ErrorCode == mesh.CodeNoHandler && subhealth.LacksHandler(c.Since, time.Now()) {
-		c.NeedsPerson = true
+		condition = eventsUnhandled
 		c.Remedy = sentence(subhealth.HandlerRemedy)
 	}
+	if c.Exhausted > 0 {
+		condition = eventsExhausted
+	}
+	c.NeedsPerson = condition != eventsRetrying
 	switch {
 	case g.Subscription == "" && several:
 		c.Command = "events ls --status failed --consumer " + g.Consumer + " --type " + g.EventType
@@ -161,7 +165,7 @@ func failureCause(groups []client.FailureGroup, subscription string, t *snapshot
 		c.Command = "trace " + g.SampleId
 	}
 	c.Text = failureText(&c, cmp.Or(g.Subscription, g.Consumer), several)
-	return c
+	return newCause(condition, c)
 }
 
 func failureText(c *client.Cause, receiver string, severalGroups bool) string {

@@ -7,7 +7,7 @@ import (
 
 // flowCauses returns a cause for each group of flows that needs an operator. They reuse the codes of dead sagas and
 // waiting events, because released clients accept only the known codes.
-func flowCauses(groups []flowstore.Group) (causes []client.Cause) {
+func flowCauses(groups []flowstore.Group) (causes []cause) {
 	for _, g := range groups {
 		c := client.Cause{
 			Kind: "saga", Code: client.EventsWaiting, ErrorCode: "flow_" + g.Condition, Text: g.Text() + ".", Error: g.Why(), NeedsPerson: !g.Brief(),
@@ -17,7 +17,7 @@ func flowCauses(groups []flowstore.Group) (causes []client.Cause) {
 			c.Code = client.SagasDead
 			c.Exhausted = g.Count
 		}
-		causes = append(causes, c)
+		causes = append(causes, codedCause(c))
 	}
 	return causes
 }

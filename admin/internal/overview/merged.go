@@ -6,11 +6,9 @@ import (
 	"jetmesh/admin/client"
 )
 
-// subscriberPrefix starts the text of a cause about a subscriber, which every outbox reports alike.
-const subscriberPrefix = "Subscriber "
-
 // IsOfOutbox reports whether a cause comes from the tables or connections of the reporting server, rather than from
 // what all outboxes share. Failing events may be of any outbox: their Source tells.
+// The cause may come from an older server, so only its released fields count.
 func IsOfOutbox(c *client.Cause) bool {
 	switch c.Kind {
 	case "commands", "subscription", "webhook":
@@ -18,7 +16,8 @@ func IsOfOutbox(c *client.Cause) bool {
 	case "relay":
 		return c.Code != client.EventsWaiting || c.Source != ""
 	}
-	return !strings.HasPrefix(c.Text, subscriberPrefix)
+	ofSubscriber := c.Code == client.EventsWaiting && strings.HasPrefix(c.ErrorCode, "topic_") && c.Consumer != ""
+	return !ofSubscriber
 }
 
 // IsOfRows reports whether a cause's failing events are rows of the reporting server's outbox, which lists them.
@@ -27,7 +26,7 @@ func IsOfRows(c *client.Cause) bool { return strings.HasPrefix(c.Command, "event
 // ConcludeMerged updates the verdict, order and totals of an overview whose causes and problems were replaced with
 // those of all outboxes. Each outbox lists at most maxCauses, so no total falls below the one that the overview had.
 func ConcludeMerged(o *client.Overview) {
-	if state, text := verdict(o, false); o.State != "away" && (o.State != "ok" || state != "ok") { // a calm verdict may name idle subscriptions
+	if state, text := verdict(o); o.State != "away" && (o.State != "ok" || state != "ok") { // a calm verdict may name idle subscriptions
 		o.State, o.Verdict = state, text
 		warnIfSlow(o)
 	}

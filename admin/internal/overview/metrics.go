@@ -35,7 +35,7 @@ func (s *Handlers) Collect(to chan<- prometheus.Metric) {
 		if causes[i].NeedsPerson {
 			level = subhealth.Attention
 		}
-		conditions[[2]string{conditionOf(&causes[i], facts), level}] = true
+		conditions[[2]string{causes[i].condition, level}] = true
 	}
 	for labels := range conditions {
 		to <- prometheus.MustNewConstMetric(outboxCondition, prometheus.GaugeValue, 1, labels[:]...)

@@ -18,28 +18,30 @@ import (
 
 const maxCauses = 100
 
-// refused is the text of a cause if Postgres runs, but does not let this server in.
-const refused = "Postgres refuses this admin server."
-
 // GetOverview returns the mesh's health and the causes of its problems. Each part requires the permission to view its
 // records.
 func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	snap := s.snapshots.Latest(ctx)
-	o := client.Overview{AsOf: snap.At, Outboxes: slices.Clone(snap.Outboxes), Causes: []client.Cause{}}
+	t := snap.Tally(s.Failures)
+	facts := snap.HealthFacts(ctx, t)
+	found := s.findCauses(ctx, &snap, t, facts, s.outageReport)
+	o := found.overview()
+	o.AsOf = snap.At
+	o.Outboxes = slices.Clone(snap.Outboxes)
 	names := s.OutboxNames()
 	for i, registered := range o.Outboxes {
 		o.Outboxes[i].Own = registered.Source == snap.Relay.Source
 		o.Outboxes[i].Name = cmp.Or(names[registered.Source], registered.Name)
 	}
-	t := snap.Tally(s.Failures)
-	facts := snap.HealthFacts(ctx, t)
-	s.addCauses(ctx, &o, &snap, t, facts, s.outageReport)
 	if access.ActorOf(ctx).May(access.ViewSubscriptions) {
 		s.addProblems(&o, &snap, t, facts)
 	} else {
 		o.Problems = slices.Clone(o.Causes)
 	}
-	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
+	o.State, o.Verdict = verdict(&o)
+	if outage := outageVerdict(found, &snap); outage != "" {
+		o.State, o.Verdict = "away", outage
+	}
 	if idle := idleSubscriptions(&snap, facts); o.State == "ok" && o.Health != nil && len(idle) > 0 {
 		o.Verdict = idleVerdict(idle, snap.States())
 		o.Verdict += unchecked(&o)
@@ -57,21 +59,10 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	return handler.Out{Body: o}, nil
 }
 
-// addCauses adds the causes that the caller may view. Alerts and the metric of conditions follow from them.
-func (s *Handlers) addCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts, report reportFunc) {
-	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
-		since, away := snap.Unreachable[name]
-		o.Servers = append(o.Servers, snap.ServerState(name))
-		c := client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"}
-		if name == snapshot.PostgresServer && snap.Denial != "" {
-			c.Text = refused
-			c.Error = snap.Denial
-			c.Remedy = sentence(snap.Denial)
-		}
-		if away {
-			o.Causes = append(o.Causes, c)
-		}
-	}
+// findCauses collects the causes that the caller may view. Alerts and the metric of conditions follow from them.
+func (s *Handlers) findCauses(ctx context.Context, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts, report reportFunc) *draft {
+	o := &draft{}
+	serverCauses(o, snap)
 	for _, part := range []struct {
 		permission string
 		add        func()
@@ -92,15 +83,16 @@ func (s *Handlers) addCauses(ctx context.Context, o *client.Overview, snap *snap
 	if a := access.ActorOf(ctx); a.May("outbox:relay:view") || a.May(access.ViewDoctor) {
 		s.checkCauses(ctx, o, snap, report)
 	}
-	s.referToCause(o.Causes, facts)
+	s.referToCause(o.causes, facts)
 	if access.ActorOf(ctx).May(access.ViewEndpoints) {
-		nameEndpoints(o.Causes, snap.Endpoints)
+		nameEndpoints(o.causes, snap.Endpoints)
 	}
+	return o
 }
 
 // nameEndpoints replaces an endpoint's subscription name with the endpoint's name in each cause's text. Suggested
 // commands keep the id, which is unique and safe in a shell.
-func nameEndpoints(causes []client.Cause, endpoints []client.WebhookEndpoint) {
+func nameEndpoints(causes []cause, endpoints []client.WebhookEndpoint) {
 	names := map[string]string{}
 	for i := range endpoints {
 		if e := &endpoints[i]; !e.Configured {
@@ -110,14 +102,13 @@ func nameEndpoints(causes []client.Cause, endpoints []client.WebhookEndpoint) {
 	for i := range causes {
 		if c := &causes[i]; names[c.Subscription] != "" {
 			c.Text = strings.Replace(c.Text, c.Subscription, names[c.Subscription], 1)
+			c.DisplayText = strings.Replace(c.DisplayText, c.Subscription, names[c.Subscription], 1)
 		}
 	}
 }
 
-func sortCauses(causes []client.Cause) {
-	slices.SortStableFunc(causes, func(a, b client.Cause) int {
-		return cmp.Or(causePriority(a)-causePriority(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
-	})
+func worstFirst(a, b client.Cause) int {
+	return cmp.Or(causePriority(a)-causePriority(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
 }
 
 // causePriority orders causes by harm, and puts a cause above its consequences: unreachable servers, servers in trouble,
@@ -136,30 +127,17 @@ func causePriority(c client.Cause) int {
 	}, true)
 }
 
-func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
+// verdict sums up the problems. An [outageVerdict] takes precedence.
+func verdict(o *client.Overview) (client.OverviewState, string) {
 	needed, others := 0, 0
-	var servers []string
 	for _, c := range o.Problems {
-		switch {
-		case c.Kind == "server":
-			servers = append(servers, c.Text)
-		case c.NeedsPerson:
+		if c.NeedsPerson {
 			needed++
-		default:
+		} else {
 			others++
 		}
 	}
 	switch {
-	case len(servers) == 2:
-		return "away", "Postgres and NATS are unreachable."
-	case len(servers) == 1 && strings.HasPrefix(servers[0], snapshot.NATSServer):
-		return "away", servers[0] + " Events are kept in Postgres, and delivered when it is back."
-	case len(servers) == 1 && servers[0] == refused:
-		return "away", refused + " Other processes may still work."
-	case len(servers) == 1:
-		return "away", servers[0] + " Nothing new is written or sent."
-	case away:
-		return "away", "The servers have not been checked yet."
 	case needed == 1:
 		return "attention", "1 problem needs attention."
 	case needed > 1:
@@ -224,7 +202,7 @@ func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot,
 
 // shortlist returns the worst causes, and the totals of all. No total falls below the one in atLeast.
 func shortlist(causes []client.Cause, atLeast []client.CauseTotal) ([]client.Cause, []client.CauseTotal) {
-	sortCauses(causes)
+	slices.SortStableFunc(causes, worstFirst)
 	totals := causeTotals(causes)
 	for _, old := range atLeast {
 		if i := slices.IndexFunc(totals, func(t client.CauseTotal) bool { return t.Kind == old.Kind }); i < 0 {

@@ -21,7 +21,7 @@ import (
 const processFailing = "process_failing"
 
 // relayCauses adds the processes that keep failing, and the reasons for which events stay in the outbox.
-func relayCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subhealth.Facts) {
+func relayCauses(o *draft, snap *snapshot.Snapshot, facts *subhealth.Facts) {
 	o.Relay = snap.Relay
 	failing := facts.Errors
 	if len(snap.Unreachable) > 0 { // every process fails for that reason
@@ -29,25 +29,29 @@ func relayCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subhealth.F
 	}
 	for _, r := range failing {
 		r.Error = facts.ErrorText(r.Error)
-		c := client.Cause{
+		c := codedCause(client.Cause{
 			Kind: "relay", Code: client.EventsWaiting, ErrorCode: processFailing, NeedsPerson: true,
 			Text: sentence(r.Text()), Remedy: sentence(r.Remedy), Since: r.Since, Command: "doctor",
+		})
+		c.process = r
+		if r.Role == lasterror.Relay {
+			c.condition = relayFailing
 		}
 		if r.InTable {
 			c.Source = snap.Relay.Source
 		}
-		o.Causes = append(o.Causes, c)
+		o.add(c)
 	}
-	o.Causes = append(o.Causes, missingRelay(snap)...)
-	o.Causes = append(o.Causes, slowRelay(snap)...)
-	o.Causes = append(o.Causes, waitingConsumers(snap)...)
+	o.add(missingRelay(snap)...)
+	o.add(slowRelay(snap)...)
+	o.add(waitingConsumers(snap)...)
 }
 
 // relayPatience is how long an outbox may be without a relay, as in a restart, before the overview says so.
 const relayPatience = 30 * time.Second
 
 // missingRelay returns a cause if the outbox's relay is gone, or if events wait for its first one.
-func missingRelay(snap *snapshot.Snapshot) []client.Cause {
+func missingRelay(snap *snapshot.Snapshot) []cause {
 	r, since := snap.Relay, snap.NoRelaySince
 	waited := time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))
 	gone := !snap.RelayMissedAt.IsZero() && snap.At.Sub(snap.RelayMissedAt) > relayPatience
@@ -61,12 +65,12 @@ func missingRelay(snap *snapshot.Snapshot) []client.Cause {
 	if r.Pending > 0 {
 		text = fmt.Sprintf("No active relay: %s waiting.", quantity.Of(r.Pending, "event"))
 	}
-	return []client.Cause{{Kind: "relay", Code: client.RelayMissing, Text: text, NeedsPerson: true, Count: r.Pending, Since: since.UTC(),
-		Remedy: "Run `jetmesh serve`, or a service with a relay.", Command: "relays"}}
+	return []cause{codedCause(client.Cause{Kind: "relay", Code: client.RelayMissing, Text: text, NeedsPerson: true, Count: r.Pending, Since: since.UTC(),
+		Remedy: "Run `jetmesh serve`, or a service with a relay.", Command: "relays"})}
 }
 
 // slowRelay returns a cause if events wait although a relay holds the lease.
-func slowRelay(snap *snapshot.Snapshot) []client.Cause {
+func slowRelay(snap *snapshot.Snapshot) []cause {
 	patience := relayPatience
 	if len(subhealth.ServedInTurn(snap.Subscriptions)) > 0 { // the relay needs up to a minute to record that a row waits for its turn
 		patience += time.Minute
@@ -74,16 +78,16 @@ func slowRelay(snap *snapshot.Snapshot) []client.Cause {
 	if snap.Relay.LeaseHolder == "" || snap.OldestUnsent <= patience {
 		return nil
 	}
-	return []client.Cause{{
+	return []cause{codedCause(client.Cause{
 		Kind: "relay", Code: client.EventsWaiting, ErrorCode: "relay_behind", Source: snap.Relay.Source, NeedsPerson: snap.OldestUnsent > subhealth.RelayStuckAfter,
 		Text: fmt.Sprintf("The relay is behind: %s waiting.", quantity.Of(snap.Relay.Pending, "event")), Count: snap.Relay.Pending,
 		Since: snap.At.Add(-snap.OldestUnsent), Command: "doctor",
-	}}
+	})}
 }
 
 // waitingConsumers returns a cause for each consumer whose events wait in the table. An owner that lags has conditions
 // of its own, and handling the events of dead sagas is optional.
-func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
+func waitingConsumers(snap *snapshot.Snapshot) (causes []cause) {
 	owners, inTurn := snap.Owners(), subhealth.ServedInTurn(snap.Subscriptions)
 	for _, w := range snap.WaitingConsumers {
 		if inTurn[w.Consumer] {
@@ -104,16 +108,14 @@ func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
 			c.Remedy = "Start the service that handles it. If its name is a mistake, skip the events."
 			c.NeedsPerson = w.Oldest >= subhealth.UnservedAfter
 		}
-		causes = append(causes, c)
+		causes = append(causes, newCause(consumerWaiting, c))
 	}
 	return causes
 }
 
-const consequenceRemedy = "Fix the problems above first: this may be their consequence."
-
 // referToCause replaces the remedies that a broken server or a failing relay makes wrong.
-func (s *Handlers) referToCause(causes []client.Cause, facts *subhealth.Facts) {
-	broken := slices.ContainsFunc(causes, func(c client.Cause) bool {
+func (s *Handlers) referToCause(causes []cause, facts *subhealth.Facts) {
+	broken := slices.ContainsFunc(causes, func(c cause) bool {
 		check, found := strings.CutPrefix(c.ErrorCode, checkFailed)
 		return c.Kind == "server" || found && doctor.StopsRelay(check)
 	})
@@ -121,7 +123,8 @@ func (s *Handlers) referToCause(causes []client.Cause, facts *subhealth.Facts) {
 	for i, c := range causes {
 		ofRelay := c.Code == client.RelayMissing || slices.Contains([]string{topicwatch.NoRelay, topicwatch.OldRelay, topicwatch.RelayFailing}, c.ErrorCode)
 		if ofRelay && (broken || failing) || c.ErrorCode == processFailing && broken {
-			causes[i].Remedy = consequenceRemedy
+			causes[i].consequence = true
+			causes[i].Remedy = "Fix the problems above first: this may be their consequence."
 		}
 	}
 }

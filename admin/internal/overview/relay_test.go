@@ -23,8 +23,9 @@ func TestMissingRelayComesFirstAndCountsFromItsEnd(t *testing.T) {
 		"the outbox is only for sagas":      {},
 	} {
 		c.snap.At = now
-		causes := append([]client.Cause{{Kind: "events", Code: client.EventsFailing, NeedsPerson: true, Count: 9}}, missingRelay(&c.snap)...)
-		sortCauses(causes)
+		o := draft{causes: []cause{newCause(eventsExhausted, client.Cause{Kind: "events", Code: client.EventsFailing, NeedsPerson: true, Count: 9})}}
+		o.add(missingRelay(&c.snap)...)
+		causes, _ := shortlist(o.overview().Causes, nil)
 		if first := causes[0]; (first.Code == client.RelayMissing) != c.named || !first.Since.Equal(c.since) {
 			t.Errorf("%s: the first cause is %s since %v", name, first.Code, first.Since)
 		}

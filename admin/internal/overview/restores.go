@@ -18,22 +18,22 @@ import (
 const OutboxRestored = "outbox_restored"
 
 // rewindCauses covers all outboxes of the mesh, since some have no admin server.
-func rewindCauses(snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []client.Cause) {
+func rewindCauses(snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []cause) {
 	for _, o := range facts.RewoundOutboxes() {
 		var name string
 		if i := slices.IndexFunc(snap.Outboxes, func(known client.Outbox) bool { return known.Source == o.Source }); i >= 0 {
 			name = snap.Outboxes[i].Name
 		}
-		causes = append(causes, client.Cause{
+		causes = append(causes, codedCause(client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: OutboxRestored, NeedsPerson: true, Source: o.Source, Since: o.NoticedAt.UTC(),
 			Text: fmt.Sprintf("Outbox %s %s.", cmp.Or(name, o.Source), o.Evidence()), Remedy: sentence(subhealth.RewoundRemedy), Command: "recover",
-		})
+		}))
 	}
 	return causes
 }
 
 // lostRowCauses returns the causes for dead letters without a row. Their code is that of [overdueCauses].
-func lostRowCauses(letters []mesh.DeadLetter) (causes []client.Cause) {
+func lostRowCauses(letters []mesh.DeadLetter) (causes []cause) {
 	lost, dropped := map[string][]mesh.DeadLetter{}, map[string][]mesh.DeadLetter{}
 	for _, d := range letters {
 		if d.ErrorCode == action.CodeClash {
@@ -49,11 +49,11 @@ func lostRowCauses(letters []mesh.DeadLetter) (causes []client.Cause) {
 	add := func(bySubscription map[string][]mesh.DeadLetter, code, text, noun, remedy string) {
 		for _, name := range slices.Sorted(maps.Keys(bySubscription)) {
 			list := bySubscription[name]
-			causes = append(causes, client.Cause{
+			causes = append(causes, codedCause(client.Cause{
 				Kind: "subscription", Code: client.EventsWaiting, ErrorCode: code, NeedsPerson: true, Subscription: name,
 				Since: list[len(list)-1].DiedAt.UTC(), Command: "dead ls --subscription " + name,
 				Text: fmt.Sprintf(text, name, atLeast+quantity.Of(len(list), noun)), Remedy: remedy,
-			})
+			}))
 		}
 	}
 	add(lost, "rows_lost", "%s has %s without a row, as after a restore.", "dead letter",

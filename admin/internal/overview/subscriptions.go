@@ -16,8 +16,8 @@ import (
 
 // subscriptionCauses counts the subscriptions by their health, and adds causes for the conditions that no other part of
 // the overview reports.
-func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subhealth.Facts) {
-	o.Causes = append(o.Causes, blockedCauses(snap)...)
+func subscriptionCauses(o *draft, snap *snapshot.Snapshot, facts *subhealth.Facts) {
+	o.add(blockedCauses(snap)...)
 	o.Health = &client.HealthCounts{}
 	byLevel := map[string]*int{subhealth.OK: &o.Health.Ok, subhealth.Notice: &o.Health.Notice, subhealth.Attention: &o.Health.Attention}
 	var unknown, unsent folded
@@ -29,7 +29,7 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subh
 		if c, found := h.Find(subhealth.NoProcess); found && c.Level == subhealth.Attention && h.Waiting > 0 && subhealth.IsWebhooks(&sub) {
 			unsent.add(conditionCause(sub.Name, &h, c))
 		} else if sub.Durable != nil { // webhookCauses reports the queues
-			o.Causes = append(o.Causes, causesOf(&sub, &h)...)
+			o.add(causesOf(&sub, &h)...)
 		}
 		if sub.Durable == nil {
 			continue
@@ -48,26 +48,26 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subh
 	}
 	if unsent.n > 0 {
 		unsent.Text = fmt.Sprintf("No process is sending webhooks: %s waiting.", quantity.Of(unsent.Count, "event"))
-		o.Causes = append(o.Causes, unsent.Cause)
+		o.add(unsent.cause)
 	}
 	if unknown.n > 1 {
 		unknown.Text = fmt.Sprintf("%s The same holds for %s.", unknown.Text, quantity.Of(unknown.n-1, "other subscriber"))
 		unknown.Command = "subs ls --health"
 	}
 	if unknown.n > 0 {
-		o.Causes = append(o.Causes, unknown.Cause)
+		o.add(unknown.cause)
 	}
 }
 
 // folded is the first of n causes that have one remedy, with the count of them all.
 type folded struct {
-	client.Cause
+	cause
 	n int
 }
 
-func (f *folded) add(c client.Cause) {
+func (f *folded) add(c cause) {
 	if f.n == 0 {
-		f.Cause = c
+		f.cause = c
 	} else {
 		f.Count += c.Count
 	}
@@ -76,12 +76,12 @@ func (f *folded) add(c client.Cause) {
 
 // causesOf returns one cause for events that stand still, and one each for a pause, a division, a restore, missed events
 // and lasting failures.
-func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client.Cause) {
+func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []cause) {
 	if d := sub.Durable; d.Paused {
-		causes = append(causes, client.Cause{
+		causes = append(causes, codedCause(client.Cause{
 			Kind: "subscription", Code: client.SubscriptionPaused, Subscription: sub.Name, Count: int(d.Undelivered()), Command: "subs show " + sub.Name,
 			Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)),
-		})
+		}))
 	}
 	for _, state := range []string{subhealth.Divided, subhealth.Restored, subhealth.Missed} {
 		if c, found := h.Find(state); found && c.Endpoint == "" { // webhookCauses reports the endpoints
@@ -89,9 +89,9 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client
 		}
 	}
 	if c, found := h.Find(subhealth.Retrying, subhealth.Blocked); found && c.Overtime {
-		cause := conditionCause(sub.Name, &subhealth.Health{}, c)
-		cause.Count = h.Retrying
-		causes = append(causes, cause)
+		lasting := conditionCause(sub.Name, &subhealth.Health{}, c)
+		lasting.Count = h.Retrying
+		causes = append(causes, lasting)
 	}
 	for _, c := range h.Conditions {
 		idle := c.State == subhealth.NoProcess && c.Level != subhealth.Attention
@@ -104,7 +104,7 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client
 
 // conditionCause words a condition. Most reuse the code of waiting events, because released clients accept only the known
 // codes.
-func conditionCause(name string, h *subhealth.Health, from subhealth.Condition) client.Cause {
+func conditionCause(name string, h *subhealth.Health, from subhealth.Condition) cause {
 	c := client.Cause{
 		Kind: "subscription", Code: client.EventsWaiting, ErrorCode: "subscription_" + from.State, NeedsPerson: from.Level == subhealth.Attention,
 		Subscription: name, Count: h.Waiting, Since: from.Since.UTC(), Text: name + " " + from.Evidence + ".", Remedy: sentence(from.Remedy), Command: "subs show " + name,
@@ -117,7 +117,7 @@ func conditionCause(name string, h *subhealth.Health, from subhealth.Condition) 
 	case h.Waiting > 0 && from.State != subhealth.Behind:
 		c.Text += fmt.Sprintf(" %s waiting.", quantity.Of(h.Waiting, "event"))
 	}
-	return c
+	return codedCause(c)
 }
 
 // idleSubscriptions returns the subscriptions without a process that have no cause, because none of their events waits.
@@ -156,7 +156,7 @@ const aggregateBlocked = "aggregate_blocked"
 
 // blockedCauses returns a cause for each subscription with blocked aggregates, naming the oldest. It skips failing
 // endpoints, which webhookCauses reports.
-func blockedCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
+func blockedCauses(snap *snapshot.Snapshot) (causes []cause) {
 	failing := map[string]bool{}
 	for i := range snap.Endpoints {
 		e := &snap.Endpoints[i]
@@ -173,10 +173,11 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 		if len(keys) > 1 {
 			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, quantity.Of(len(keys)-1, "other aggregate"))
 		}
-		causes = append(causes, client.Cause{
+		causes = append(causes, codedCause(client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
+			DisplayText:  fmt.Sprintf("%s waiting in %s, behind a retrying event.", subject, name),
 			Subscription: name, Count: t.Counts(name, 0, backlogs[name].Unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
-		})
+		}))
 	}
 	return causes
 }

@@ -12,13 +12,13 @@ import (
 
 // topicCauses adds published events that wait for the relay, and subscribers that need an operator. They reuse the code
 // of waiting events, because released clients accept only the known codes.
-func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
+func topicCauses(o *draft, snap *snapshot.Snapshot) {
 	add := func(p topicwatch.Problem, text string) {
-		o.Causes = append(o.Causes, client.Cause{
+		o.add(codedCause(client.Cause{
 			Kind: "events", Code: client.EventsWaiting, ErrorCode: p.Reason, Error: p.Text, Text: text + ".", Remedy: sentence(p.Advice),
 			NeedsPerson: p.Reason != topicwatch.Behind && p.Reason != topicwatch.NotSubscribed,
 			Count:       int(p.Events), Since: p.Since.UTC(), Consumer: p.Consumer, Command: "doctor",
-		})
+		}))
 	}
 	known := snap.Topics.Mesh
 	if p, stalled := snap.TopicLog.Stall(known, snapshot.TopicPatience); stalled {
@@ -40,7 +40,7 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 		// These have no waiting events to report. But a flow gets no written events in place of the published ones.
 		harmless := p.Reason == topicwatch.DeclaresLess || p.Reason == topicwatch.Unsubscribed && !flowstate.IsConsumer(p.Consumer)
 		if !harmless {
-			add(p, subscriberPrefix+p.Consumer+": "+p.Text)
+			add(p, "Subscriber "+p.Consumer+": "+p.Text)
 		}
 	}
 }

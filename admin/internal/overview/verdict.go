@@ -18,67 +18,16 @@ import (
 	"jetmesh/internal/flows/flowstate"
 )
 
-// The conditions that [conditionOf] cannot take from a cause's codes.
-const (
-	postgresAway    = "postgres_away"
-	natsAway        = "nats_away"
-	eventsExhausted = "events_exhausted"
-	eventsUnhandled = "events_unhandled"
-	eventsRetrying  = "events_retrying"
-	consumerWaiting = "consumer_waiting"
-	relayFailing    = "relay_failing"
-)
-
-var underscores = strings.NewReplacer("-", "_", ".", "_")
-
-// conditionOf returns the fixed name of a cause. It is a metric's label and a part of an incident's key, so renaming one
-// breaks users' alert rules. It is never a handler's error code.
-func conditionOf(c *client.Cause, facts *subhealth.Facts) string {
-	switch {
-	case c.Code == client.ServerAway && strings.HasPrefix(c.Text, snapshot.NATSServer):
-		return natsAway
-	case c.Code == client.ServerAway:
-		return postgresAway
-	case isPostponed(c):
-		return eventsPostponed
-	case c.Code == client.EventsFailing && c.Exhausted > 0:
-		return eventsExhausted
-	case c.Code == client.EventsFailing && c.NeedsPerson:
-		return eventsUnhandled
-	case c.Code == client.EventsFailing:
-		return eventsRetrying
-	case c.Code == client.CommandsExhausted: // its errorCode is the handler's
-		return underscores.Replace(string(c.Code))
-	case c.Code == client.EventsWaiting && c.ErrorCode == "":
-		return consumerWaiting
-	case reportOf(c, facts).Role == lasterror.Relay:
-		return relayFailing
-	}
-	return underscores.Replace(cmp.Or(c.ErrorCode, string(c.Code)))
-}
-
-// reportOf returns the report behind a cause about a failing process, or the zero report.
-func reportOf(c *client.Cause, facts *subhealth.Facts) lasterror.Report {
-	if c.ErrorCode == processFailing {
-		for _, r := range facts.Errors {
-			if sentence(r.Text()) == c.Text {
-				return r
-			}
-		}
-	}
-	return lasterror.Report{}
-}
-
 // AlertedBy has the conditions that another source always alerts on. The source outbox.unhealthy takes all others.
 var AlertedBy = map[string]string{
-	eventsExhausted:      notify.SourceDispatchFailed,
-	"commands_exhausted": notify.SourceCommandFailed,
-	"commands_failing":   notify.SourceCommandFailed,
-	"sagas_dead":         notify.SourceSagaDead,
-	"flow_dead":          notify.SourceSagaDead,
-	"flow_flagged":       notify.SourceSagaDead,
-	"endpoint_disabled":  notify.SourceEndpointDisabled,
-	"endpoint_failing":   notify.SourceEndpointDisabled,
+	eventsExhausted:     notify.SourceDispatchFailed,
+	commandsExhausted:   notify.SourceCommandFailed,
+	"commands_failing":  notify.SourceCommandFailed,
+	"sagas_dead":        notify.SourceSagaDead,
+	"flow_dead":         notify.SourceSagaDead,
+	"flow_flagged":      notify.SourceSagaDead,
+	"endpoint_disabled": notify.SourceEndpointDisabled,
+	"endpoint_failing":  notify.SourceEndpointDisabled,
 }
 
 var (
@@ -132,14 +81,13 @@ func otherSources(condition string) []string {
 }
 
 // allCauses returns the overview's causes for a caller who may view everything. It does not wait for doctor.
-func (s *Handlers) allCauses(ctx context.Context, snap *snapshot.Snapshot) ([]client.Cause, *subhealth.Facts) {
+func (s *Handlers) allCauses(ctx context.Context, snap *snapshot.Snapshot) ([]cause, *subhealth.Facts) {
 	ctx = access.WithActor(ctx, access.Actor{})
 	t := snap.Tally(s.Failures)
 	facts := snap.HealthFacts(ctx, t)
-	var o client.Overview
-	s.addCauses(ctx, &o, snap, t, facts, s.backgroundReport)
-	sortCauses(o.Causes)
-	return o.Causes, facts
+	causes := s.findCauses(ctx, snap, t, facts, s.backgroundReport).causes
+	slices.SortStableFunc(causes, func(a, b cause) int { return worstFirst(a.Cause, b.Cause) })
+	return causes, facts
 }
 
 // maxSnapshotAge allows for a refresh that waits for slow servers.
@@ -157,22 +105,23 @@ func (s *Handlers) Verdict(ctx context.Context) alert.Verdict {
 	owners := snap.Owners()
 	for i := range causes {
 		c := &causes[i]
-		v.Partial = v.Partial || c.ErrorCode == ChecksUnknown
-		if condition := conditionOf(c, facts); c.NeedsPerson && AlertedBy[condition] == "" {
-			cause := alertCause(c, condition, reportOf(c, facts), owners)
-			cause.Doubtful = stale && c.Code != client.ServerAway || c.Remedy == consequenceRemedy
-			addSubscriptions(&cause, &snap, facts)
-			v.Causes = append(v.Causes, cause)
+		v.Partial = v.Partial || c.condition == ChecksUnknown
+		if c.NeedsPerson && AlertedBy[c.condition] == "" {
+			to := alertCause(c, owners)
+			to.Doubtful = stale && c.Code != client.ServerAway || c.consequence
+			addSubscriptions(&to, &snap, facts)
+			v.Causes = append(v.Causes, to)
 		}
 	}
 	return v
 }
 
 // alertCause leaves out the cause's error, because erasure would not find it in an alert.
-func alertCause(c *client.Cause, condition string, process lasterror.Report, owners map[string]string) alert.Cause {
+func alertCause(c *cause, owners map[string]string) alert.Cause {
+	condition, process := c.condition, &c.process
 	to := alert.Cause{
 		Condition: condition, Subject: cmp.Or(c.Subscription, c.Consumer, c.FlowName, process.Role), Unless: otherSources(condition),
-		MeshWide: !IsOfOutbox(c) || slices.Contains(meshWide, condition), OfWebhooks: process.Role == lasterror.Webhook,
+		MeshWide: !IsOfOutbox(&c.Cause) || slices.Contains(meshWide, condition), OfWebhooks: process.Role == lasterror.Webhook,
 		Type: cmp.Or(c.EventType, c.FlowName), Text: c.Text, Remedy: c.Remedy, Command: c.Command, Count: c.Count, Since: c.Since,
 	}
 	to.Lasting = condition == OutboxRestored || condition == action.CodeClash

@@ -30,7 +30,7 @@ import (
 
 // causeLiterals counts the places that make a cause, by function. Whoever adds one adds its cause to everyCause.
 var causeLiterals = map[string]int{
-	"addCauses": 1, "checkCauses": 1, "addFinding": 1, "relayCauses": 1, "missingRelay": 1, "slowRelay": 1, "waitingConsumers": 1,
+	"serverCauses": 1, "checkCauses": 1, "addFinding": 1, "relayCauses": 1, "missingRelay": 1, "slowRelay": 1, "waitingConsumers": 1,
 	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "rewindCauses": 1, "topicCauses": 1, "failureCause": 1, "postponedCause": 1,
 	"commandCauses": 2, "overdueCommandCauses": 1, "sagaCauses": 1, "flowCauses": 1,
 	"causesOf": 1, "conditionCause": 1, "blockedCauses": 1, "webhookCauses": 1, "addSharedGaps": 1,
@@ -38,7 +38,7 @@ var causeLiterals = map[string]int{
 }
 
 // everyCause returns a cause of each condition. Those whose functions need servers are copied here.
-func everyCause(t *testing.T, facts *subhealth.Facts) []client.Cause {
+func everyCause(t *testing.T, facts *subhealth.Facts) []cause {
 	now := time.Now()
 	snap := &snapshot.Snapshot{
 		At: now, RelayMissedAt: now.Add(-time.Hour), WaitingConsumers: []outbox.WaitingConsumer{{Consumer: "mail"}},
@@ -48,8 +48,8 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []client.Cause {
 	for _, condition := range constantsBeside(t, "flows/flowstore", "Dead") {
 		snap.Flows.Groups = append(snap.Flows.Groups, flowstore.Group{Condition: condition})
 	}
-	var o client.Overview
-	add := func(causes ...client.Cause) { o.Causes = append(o.Causes, causes...) }
+	var o draft
+	add := o.add
 	relayCauses(&o, snap, facts)
 	sagaCauses(&o, snap)
 	addFinding(&o, snap, client.DoctorFinding{Check: "streams.state"})
@@ -68,25 +68,24 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []client.Cause {
 		add(recurringCauses([]recurring.Group{{Schedule: recurring.Schedule{Trouble: trouble}}})...)
 	}
 	for _, reason := range constantsBeside(t, "diagnose/topicwatch", "NoRelay") {
-		add(client.Cause{Code: client.EventsWaiting, ErrorCode: reason})
+		add(codedCause(client.Cause{Code: client.EventsWaiting, ErrorCode: reason}))
 	}
 	for _, state := range constantsBeside(t, "diagnose/subhealth", "Stalled") {
 		h := subhealth.Health{Conditions: []subhealth.Condition{{State: state, Level: subhealth.Attention, Overtime: true}}}
 		add(causesOf(&mesh.SubscriptionState{Durable: &mesh.Durable{Paused: true}}, &h)...)
 	}
+	serverCauses(&o, &snapshot.Snapshot{Unreachable: map[string]time.Time{snapshot.PostgresServer: now, snapshot.NATSServer: now}})
 	add(
-		client.Cause{Code: client.ServerAway, Text: refused},
-		client.Cause{Code: client.ServerAway, Text: snapshot.NATSServer + " is unreachable."},
-		client.Cause{Code: client.EventsWaiting, ErrorCode: ChecksUnknown},
-		client.Cause{Code: client.EventsWaiting, ErrorCode: "commands_failing"},
-		client.Cause{Code: client.CommandsExhausted, ErrorCode: "own"},
-		client.Cause{Code: client.EndpointDisabled},
-		client.Cause{Code: client.EndpointFailing},
-		client.Cause{Code: client.EndpointFailing, ErrorCode: "queue_late"},
-		client.Cause{Code: client.EndpointFailing, ErrorCode: endpointMissed},
-		client.Cause{Code: client.EndpointFailing, ErrorCode: endpointAwaitsResend},
+		codedCause(client.Cause{Code: client.EventsWaiting, ErrorCode: ChecksUnknown}),
+		codedCause(client.Cause{Code: client.EventsWaiting, ErrorCode: "commands_failing"}),
+		newCause(commandsExhausted, client.Cause{Code: client.CommandsExhausted, ErrorCode: "own"}),
+		codedCause(client.Cause{Code: client.EndpointDisabled}),
+		codedCause(client.Cause{Code: client.EndpointFailing}),
+		codedCause(client.Cause{Code: client.EndpointFailing, ErrorCode: "queue_late"}),
+		codedCause(client.Cause{Code: client.EndpointFailing, ErrorCode: endpointMissed}),
+		codedCause(client.Cause{Code: client.EndpointFailing, ErrorCode: endpointAwaitsResend}),
 	)
-	return o.Causes
+	return o.causes
 }
 
 func TestEveryCauseHasAConditionAndASourceOfAlerts(t *testing.T) {
@@ -107,7 +106,7 @@ func TestEveryCauseHasAConditionAndASourceOfAlerts(t *testing.T) {
 	facts := &subhealth.Facts{Errors: []lasterror.Report{{Role: lasterror.Relay}, {Role: lasterror.Handlers}}}
 	found := map[string]bool{}
 	for _, c := range everyCause(t, facts) {
-		condition := conditionOf(&c, facts)
+		condition := c.condition
 		found[condition] = true
 		listed := slices.Contains(own, condition) || slices.Contains(needNobody, condition)
 		if inTable := AlertedBy[condition] != "" || otherSources(condition) != nil; inTable == listed {

@@ -19,7 +19,7 @@ const (
 )
 
 // webhookCauses adds a cause for each endpoint that is disabled, paused or failing, or whose queue is behind.
-func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subhealth.Facts) {
+func (s *Handlers) webhookCauses(o *draft, snap *snapshot.Snapshot, facts *subhealth.Facts) {
 	for i := range snap.Endpoints {
 		e := &snap.Endpoints[i]
 		var queue subhealth.Health
@@ -45,7 +45,7 @@ func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, fa
 				c.ErrorCode = endpointMissed
 				c.Command = cmp.Or(strings.TrimPrefix(from.Replay, "jetmesh "), c.Command)
 			}
-			o.Causes = append(o.Causes, c)
+			o.add(codedCause(c))
 		}
 	}
 	s.addSharedGaps(o, snap)
@@ -53,18 +53,18 @@ func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, fa
 
 // addSharedGaps adds a cause for each outbox that has yet to resend what an endpoint has missed. It needs a person unless
 // an admin server of that outbox has registered lately.
-func (s *Handlers) addSharedGaps(o *client.Overview, snap *snapshot.Snapshot) {
+func (s *Handlers) addSharedGaps(o *draft, snap *snapshot.Snapshot) {
 	names, seen := s.OutboxNames(), map[[2]string]bool{}
 	for _, g := range snap.SharedGaps {
 		i := slices.IndexFunc(snap.Endpoints, func(e client.WebhookEndpoint) bool { return e.Subscription == g.Subscription })
 		if key := [2]string{g.Subscription, g.Gap.Source}; i >= 0 && names[g.Gap.Source] != "" && !seen[key] {
 			seen[key] = true
 			served := slices.ContainsFunc(snap.Outboxes, func(r client.Outbox) bool { return r.Source == g.Gap.Source && snap.At.Sub(r.SeenAt) < 2*time.Minute })
-			o.Causes = append(o.Causes, client.Cause{
+			o.add(codedCause(client.Cause{
 				Kind: "webhook", Code: client.EndpointFailing, ErrorCode: endpointAwaitsResend, EndpointId: snap.Endpoints[i].Id, Subscription: g.Subscription, NeedsPerson: !served,
 				Text:  fmt.Sprintf("Endpoint %s has missed events, which an admin server of outbox %s must resend.", snap.Endpoints[i].Name, names[g.Gap.Source]),
 				Since: g.Gap.Since.UTC(), Command: "relays",
-			})
+			}))
 		}
 	}
 }

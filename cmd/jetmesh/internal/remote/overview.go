@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -125,21 +124,12 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 	return b.String()
 }
 
-// waitingAggregates matches the end of a cause about blocked or held aggregates.
-var waitingAggregates = regexp.MustCompile(` (is|are) (?:blocked|held) in (.+)\.$`)
-
 // causeInStates words a cause with the states that lists show.
 func causeInStates(c *client.Cause) string {
 	if c.PlannedText != "" || c.ErrorCode == "events_postponed" {
 		return cmp.Or(c.PlannedText, c.Text) + " The oldest has waited " + elapsed(c.Since) + "."
 	}
-	switch c.ErrorCode {
-	case "aggregate_blocked":
-		return waitingAggregates.ReplaceAllString(c.Text, " $1 waiting in $2, behind a retrying event.")
-	case "aggregate_held":
-		return waitingAggregates.ReplaceAllString(c.Text, " $1 waiting in $2, behind an exhausted event.")
-	}
-	return c.Text
+	return cmp.Or(c.DisplayText, c.Text)
 }
 
 // overviewStates returns a line for the events of the outboxes, and one for those that have no list. It leaves out a line
