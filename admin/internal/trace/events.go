@@ -112,8 +112,10 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	}
 	if r.Held {
 		it := traceItem{Kind: "record", Status: outbox.StatusPending, Summary: "held: its release is under way", Details: map[string]any{"held": true}}
+		it.Details[displayText] = "waiting: its release is under way"
 		if r.HeldBy != "" {
 			it.Summary = "held behind event " + r.HeldBy + ": replay or skip that event"
+			it.Details[displayText] = "waiting behind event " + r.HeldBy + ": replay or skip that event"
 			it.Details["heldBy"] = r.HeldBy
 		}
 		add("", [3]int{r.Generation, stepSettled}, r.UpdatedAt, it)
@@ -135,6 +137,9 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
 			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
+		if rec.Status == mesh.RecordStarted { // the attempts have the errors
+			it.Details[displayText] = fmt.Sprintf("waiting%s after %s", generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"))
+		}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			it.Details["nextRetryAt"] = rec.NextRetryAt.UTC()
 			if chain == "" {

@@ -1,7 +1,6 @@
 package trace
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,20 +65,11 @@ func (t *tracer) findPublished(ctx context.Context) (events []published.Event, e
 
 // addPublished adds an event with one item for each subscriber, and returns the ids of its copies.
 func (t *tracer) addPublished(e *published.Event) (copies []string) {
-	var counts []string
-	for _, c := range e.Counts() {
-		if c.State == published.TapsOnly {
-			counts = append(counts, fmt.Sprint(c.Count, " sent to taps"))
-			continue
-		}
-		counts = append(counts, fmt.Sprint(c.Count, " ", c.State))
-	}
-	summary, state := cmp.Or(strings.Join(counts, ", "), "no subscribers"), "no subscribers"
+	summary, state := countsText(e, func(s published.State) string { return string(s) }), "no subscribers"
 	if len(e.Subscribers) > 0 {
 		state = string(e.Subscribers[0].State)
 	}
 	if e.Position == 0 {
-		summary = "waiting for the relay"
 		state = string(published.NotCopied)
 	}
 	details := map[string]any{
@@ -89,8 +79,13 @@ func (t *tracer) addPublished(e *published.Event) (copies []string) {
 	if e.IdempotencyKey != "" {
 		details["idempotencyKey"] = e.IdempotencyKey
 	}
-	items := []orderedItem{{traceItem: traceItem{At: e.CreatedAt.UTC(), Kind: "event", EventId: e.ID, Status: "published", Details: details,
-		Summary: fmt.Sprintf("published: %s of %s %s%s; %s", e.Type, e.AggregateType, e.AggregateID, notDecoded(e.ContentType), summary)}}}
+	what := fmt.Sprintf("published: %s of %s %s%s; ", e.Type, e.AggregateType, e.AggregateID, notDecoded(e.ContentType))
+	items := []orderedItem{{
+		traceItem: traceItem{At: e.CreatedAt.UTC(), Kind: "event", EventId: e.ID, Status: "published", Details: details, Summary: what + summary},
+		wording: func(postponed bool) string {
+			return what + countsText(e, func(s published.State) string { return listedState(s, postponed) })
+		},
+	}}
 	if len(e.Subscribers) > maxSubscribers {
 		t.markIncomplete(fmt.Sprintf("subscribers beyond %d for each published event", maxSubscribers))
 	}
@@ -101,7 +96,9 @@ func (t *tracer) addPublished(e *published.Event) (copies []string) {
 			it.Details["copyId"] = s.CopyID
 			copies = append(copies, s.CopyID)
 		}
-		items = append(items, orderedItem{traceItem: it})
+		items = append(items, orderedItem{traceItem: it, wording: func(postponed bool) string {
+			return fmt.Sprintf("subscriber %s: %s", s.Consumer, listedState(s.State, postponed))
+		}})
 	}
 	t.addSubject(e.ID, "event", "", false)
 	t.add(items)

@@ -63,7 +63,8 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 				t.add([]orderedItem{{traceItem: traceItem{
 					At: r.PublishedAt.UTC(), Kind: "record", EventId: r.ID, Subscription: tap.subscription, Status: outbox.StatusPending,
 					Summary: fmt.Sprintf("pending at %s, which %s", tap.name, tap.reason),
-					Details: map[string]any{"waitsFor": tap.name, "why": tap.reason, "endpointId": tap.endpointID},
+					Details: map[string]any{"waitsFor": tap.name, "why": tap.reason, "endpointId": tap.endpointID,
+						displayText: fmt.Sprintf("waiting at %s, which %s", tap.name, tap.reason)},
 				}}})
 			}
 		}

@@ -71,8 +71,9 @@ type traceItem = struct {
 type orderedItem struct {
 	traceItem
 	sortTime time.Time
-	chain    string // the item's subscription; "" for the owner and the outbox
-	position [3]int // generation, step and attempt
+	chain    string  // the item's subscription; "" for the owner and the outbox
+	position [3]int  // generation, step and attempt
+	wording  wording // optional
 }
 
 // These are the steps of an event within one generation, in order.
@@ -148,7 +149,7 @@ func (s *Handlers) trace(ctx context.Context, as reading) (handler.Out, error) {
 	slices.Sort(t.incomplete)
 	answer := client.Trace{Id: t.id, Items: make([]traceItem, len(t.items)), Incomplete: slices.Compact(t.incomplete)}
 	for i := range t.items {
-		answer.Items[i] = t.items[i].traceItem
+		answer.Items[i] = t.items[i].shown()
 	}
 	return handler.Out{Body: answer}, nil
 }

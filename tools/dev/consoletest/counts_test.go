@@ -241,6 +241,7 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 
 	b.open("/find?id=A-1")
 	b.sees(f("%d records: %d exhausted.", orderEvents, orderEvents))
+	b.shows(".tree tr", "endpoint acme", "It is disabled.", "waiting")
 	b.open("/events/" + k.order)
 	b.sees("It is retrying at search.")
 	b.sees("It is waiting at archive, which is paused.")

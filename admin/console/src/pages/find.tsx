@@ -91,7 +91,7 @@ function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnTyp
         return (
           <>
             {also && <p>See also <a class="link" href={also.to}>{also.word}</a>.</p>}
-            <Requests live={tree} />
+            <Requests live={tree} trace={trace} />
             <Incomplete what={trace.incomplete} />
             <details class="fold" open={!tree.value && tree.error !== undefined}>
               <summary class="link">All records, and the timeline</summary>

@@ -17,7 +17,8 @@ import { At } from './when';
 import { type Open, Why } from './why';
 import '../style/tree.css';
 
-export type Step = Schemas['TraceNode'] & Open;
+type Trace = Schemas['Trace'];
+export type Step = Schemas['TraceNode'] & Open & { note?: string };
 export type Steps = Omit<Schemas['TraceTree'], 'nodes'> & { nodes: Step[] };
 
 const mostAtFirst = 40, mostIndents = 12, mostExplained = 5;
@@ -54,19 +55,34 @@ async function explained(steps: Step[], signal: AbortSignal): Promise<Step[]> {
   return all.map((s) => (s.kind === 'request' && isOpen(s) && traces.includes(s.traceId) && onlyRuns(s) ? { ...s, state: 'running' } : s));
 }
 
+/** Shows where events still wait at a tap or a webhook endpoint, which only the timeline knows. Keep it like withWaits of the command line. */
+function withWaits(steps: readonly Step[], trace: Trace | undefined): Step[] {
+  const waits = Map.groupBy(trace?.items.filter((i) => i.details?.['waitsFor']) ?? [], (i) => i.eventId);
+  const waitsAt = (s: Step) => (s.kind === 'handler' && !s.tap ? (waits.get(s.recordId) ?? []) : []);
+  const traces = new Set(steps.filter((s) => waitsAt(s).length > 0).map((s) => s.traceId));
+  return steps.flatMap((s): Step[] => {
+    const taps = waitsAt(s).map(({ subscription = '', details = {} }): Step => ({
+      id: `${s.recordId ?? ''}/${subscription}`, parent: s.parent ?? '', depth: s.depth, kind: 'handler', traceId: s.traceId, tap: true, state: 'pending',
+      name: String(details['waitsFor']).replace(/^webhook /, ''), note: `It ${String(details['why'])}.`,
+    }));
+    const looksDone = s.kind === 'request' ? traces.has(s.traceId) && ['', 'scheduled', 'handled', 'skipped'].includes(s.state ?? '') : taps.length > 0 && s.state === 'taps only';
+    return [...taps.filter((tap) => !steps.some((known) => known.id === tap.id)), looksDone ? { ...s, state: 'pending' } : s];
+  });
+}
+
 /** The tree on a record's page, which appears only if it has more than that record. */
-export function Tree({ id, traceId }: { id: string; traceId?: string | undefined }): JSX.Element | null {
-  return <Requests live={useTree(id, traceId)} least={traceId ? 2 : 0} />;
+export function Tree({ id, traceId, trace }: { id: string; traceId?: string | undefined; trace?: Trace | undefined }): JSX.Element | null {
+  return <Requests live={useTree(id, traceId)} least={traceId ? 2 : 0} trace={trace} />;
 }
 
 /** The requests in which an id occurs: their events, the handlers, and the events that those wrote. */
-export function Requests({ live, least = 0 }: { live: Live<Steps>; least?: number }): JSX.Element | null {
+export function Requests({ live, least = 0, trace }: { live: Live<Steps>; least?: number; trace: Trace | undefined }): JSX.Element | null {
   const tree = live.value;
   if (!tree) return live.error && live.error.status !== 404 ? <Failed what="the tree" error={live.error} again={live.again} /> : null;
   const records = tree.nodes.filter((n) => n.kind !== 'request' && n.kind !== 'handler');
   if (records.length < Math.max(least, 1) && unanswered(tree.asked).length === 0) return null;
   const requests: [Step, ...Step[]][] = [];
-  for (const step of tree.nodes) {
+  for (const step of withWaits(tree.nodes, trace)) {
     if (step.depth === 0) requests.push([step]);
     else requests.at(-1)?.push(step);
   }
@@ -121,7 +137,7 @@ function linesOf(goesOn: readonly boolean[]): boolean[] {
 }
 
 function Row({ step, request, scale, lines }: { step: Step; request: Step; scale: Scale; lines: readonly boolean[] }): JSX.Element {
-  const note = noteOf(step);
+  const note = step.note ?? noteOf(step);
   return (
     <tr class={step.matches ? 'is-asked' : ''} aria-current={step.matches ? 'true' : undefined}>
       <th scope="row">

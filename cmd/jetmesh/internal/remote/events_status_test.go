@@ -34,17 +34,3 @@ func TestStatusTakesStatesAndStatusesInAnyCombination(t *testing.T) {
 		}
 	}
 }
-
-func TestTimelineSaysWaitingButKeepsErrors(t *testing.T) {
-	t.Parallel()
-	for summary, want := range map[string]string{
-		"pending at archive, which is paused":               "waiting at archive, which is paused",
-		"subscriber mail: in flight":                        "subscriber mail: waiting",
-		"published: a of b c; 1 not copied, 2 in flight":    "published: a of b c; 1 waiting, 2 waiting",
-		"attempt 1 failed: 3 orders, 2 pending, 1 rejected": "attempt 1 failed: 3 orders, 2 pending, 1 rejected",
-	} {
-		if got := summaryInStates(summary); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}

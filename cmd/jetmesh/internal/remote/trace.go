@@ -99,7 +99,7 @@ func (c *adminCall) showTrace(id string, withTimeline, eachAttempt bool) error {
 		verdict := findings{trace, &tree, recordsOf(trace), c.subscriptions}.verdictOn(id)
 		err = operate.PrintMarked(c.out, verdict.tone, verdict.sentence, "", 2)
 		fmt.Fprintln(c.out)
-		err = cmp.Or(err, operate.PrintTree(c.out, inStates(c.nameEndpoints(tree.Nodes), notes), notes, operate.Width(c.out)))
+		err = cmp.Or(err, operate.PrintTree(c.out, inStates(c.nameEndpoints(withWaits(tree.Nodes, trace, notes)), notes), notes, operate.Width(c.out)))
 		fmt.Fprintln(c.out)
 	}
 	c.warnOfMissing("tree", tree.Incomplete)
@@ -140,10 +140,7 @@ func showTimeline(t *operate.Table, lines []traceLine, outboxes map[string]strin
 	several := slices.ContainsFunc(lines, func(l traceLine) bool { return l.record != "" && l.record != lines[0].record })
 	seen := map[string]bool{"": true}
 	for _, l := range lines {
-		when, text := operate.PreciseTime(l.at), summaryInStates(l.summary)
-		if l.postponed {
-			text = postponedSummary(text)
-		}
+		when, text := operate.PreciseTime(l.at), cmp.Or(l.displayText, l.summary)
 		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery's summary already names its endpoint
 			text = t.Subscription(l.subscription) + ": " + text
 		}

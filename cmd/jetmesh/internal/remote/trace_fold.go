@@ -20,7 +20,7 @@ type traceLine struct {
 
 	first, last int // first and last attempt number; 0 if the item is not an attempt
 	lastAt      time.Time
-	postponed   bool
+	displayText string // replaces summary on a terminal
 }
 
 var (
@@ -33,7 +33,7 @@ var (
 func traceLines(trace *client.Trace) (lines []traceLine) {
 	for _, i := range trace.Items {
 		l := traceLine{at: i.At, kind: string(i.Kind), status: i.Status, subscription: i.Subscription, summary: i.Summary, record: cmp.Or(i.EventId, i.CommandId, i.SagaId)}
-		l.postponed = i.Details["planned"] == true
+		l.displayText, _ = i.Details["displayText"].(string)
 		if m := attemptNumber.FindStringSubmatch(l.summary); m != nil && slices.Contains([]string{"attempt", "command-attempt", "webhook-delivery"}, l.kind) {
 			l.first, _ = strconv.Atoi(m[1])
 			l.last = l.first
@@ -117,8 +117,11 @@ func nextAttempts(trace *client.Trace, now time.Time) (lines []traceLine) {
 		} else if late > -time.Second {
 			summary = "next attempt is due now"
 		}
-		lines = append(lines, traceLine{at: at, kind: "next-attempt", status: "pending", subscription: i.Subscription, summary: summary, record: cmp.Or(i.EventId, i.CommandId),
-			postponed: i.Details["planned"] == true})
+		l := traceLine{at: at, kind: "next-attempt", status: "pending", subscription: i.Subscription, summary: summary, record: cmp.Or(i.EventId, i.CommandId)}
+		if i.Details["planned"] == true {
+			l.displayText = "postponed; " + summary
+		}
+		lines = append(lines, l)
 	}
 	slices.SortStableFunc(lines, func(a, b traceLine) int { return a.at.Compare(b.at) })
 	return lines

@@ -2,9 +2,7 @@ package remote
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
-	"strings"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/eventstate"
@@ -98,25 +96,4 @@ func onlyRuns(steps []client.TraceNode) (runs bool) {
 		runs = runs || n.State == eventstate.Running
 	}
 	return runs
-}
-
-// olderWaitingWord matches the places where a line of the timeline has an older word for waiting.
-var olderWaitingWord = regexp.MustCompile(`(^|^subscriber \S+: |^published: .*?[;,] \d+ )(?:pending|in flight|not copied|held)( at | after | behind |:|,|$)`)
-
-// retryingWord matches the places where a line about a published event counts or names its retrying subscribers.
-var retryingWord = regexp.MustCompile(`(^subscriber \S+: |^published: .*[;,] \d+ )retrying(,|$)`)
-
-// postponedSummary words a line whose events are postponed.
-func postponedSummary(summary string) string {
-	if strings.HasPrefix(summary, "next attempt") {
-		return "postponed; " + summary
-	}
-	return retryingWord.ReplaceAllString(summary, "${1}postponed${2}")
-}
-
-func summaryInStates(summary string) string {
-	for olderWaitingWord.MatchString(summary) { // a published event's line may have several
-		summary = olderWaitingWord.ReplaceAllString(summary, "${1}waiting${2}")
-	}
-	return summary
 }

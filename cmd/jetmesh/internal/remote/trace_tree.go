@@ -27,7 +27,8 @@ func (c *adminCall) printTree(id string) error {
 	}
 	if nodes := answer.Value.Nodes; c.terminal() {
 		notes := c.explainSteps(nodes)
-		err = operate.PrintTree(c.out, inStates(c.nameEndpoints(nodes), notes), notes, operate.Width(c.out))
+		trace, _ := c.Trace(withoutLink(c.ctx), id) // the tree is worth showing without it
+		err = operate.PrintTree(c.out, inStates(c.nameEndpoints(withWaits(nodes, &trace, notes)), notes), notes, operate.Width(c.out))
 	} else {
 		err = operate.PrintTree(c.out, c.nameEndpoints(nodes), nil, pipedTreeWidth)
 	}
@@ -54,8 +55,11 @@ func (c *adminCall) warnOfMissing(what string, parts []string) {
 	}
 }
 
-// passedOn is the state of the step that copies a published event for webhook endpoints.
-const passedOn = "passed on"
+// The name of the step that copies a published event for webhook endpoints, and its state after that.
+const (
+	forEndpoints = "for webhook endpoints"
+	passedOn     = "passed on"
+)
 
 // nameEndpoints names the webhook endpoints that the admin server has left as subscriptions.
 func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
@@ -63,7 +67,7 @@ func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
 		if n := &nodes[i]; n.Kind == client.TraceNodeHandler {
 			n.Name = strings.Replace(c.endpoints.Label(n.Name), endpointPrefix, "endpoint ", 1)
 			if n.Name == endpoints.TopicsConsumer && n.State == "taps only" {
-				n.Name = "for webhook endpoints"
+				n.Name = forEndpoints
 				n.State = passedOn
 			}
 		}

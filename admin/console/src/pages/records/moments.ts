@@ -57,7 +57,7 @@ const byPeople: Record<string, string> = {
 
 /** Where an event still waits: "waiting at webhook endpoint acme, which is disabled". */
 export function waitsOf(trace: Trace | undefined, id: string): string[] {
-  return trace?.items.filter((i) => i.eventId === id && said(i, 'waitsFor')).map((i) => i.summary.replace(/^pending/, 'waiting')) ?? [];
+  return trace?.items.filter((i) => i.eventId === id && said(i, 'waitsFor')).map((i) => `waiting at ${said(i, 'waitsFor')}, which ${said(i, 'why')}`) ?? [];
 }
 
 /** Turns what is known under an id into a story. What several sources tell, it tells once. */

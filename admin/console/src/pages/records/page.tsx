@@ -130,7 +130,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
               ? <Failed what="the timeline" error={trace} again={live.again} />
               : <><Life moments={moments} end={endOf(state, r)} /><Incomplete what={trace.incomplete} /></>}
           </section>
-          <Tree id={r.id} traceId={r.traceId} />
+          <Tree id={r.id} traceId={r.traceId} trace={trace instanceof Problem ? undefined : trace} />
           <Payload of={r} />
         </div>
         <aside class="stack">

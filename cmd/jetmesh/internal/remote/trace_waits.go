@@ -1,0 +1,49 @@
+package remote
+
+import (
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/eventstate"
+	"jetmesh/webhook/endpoints"
+)
+
+// withWaits shows in a tree where its events still wait at a tap or a webhook endpoint, which only the timeline knows.
+// Keep it like withWaits in the console's parts/tree.tsx.
+func withWaits(nodes []client.TraceNode, trace *client.Trace, notes map[string]string) (steps []client.TraceNode) {
+	waits := map[string][]int{} // the trace's items, by event
+	for i, item := range trace.Items {
+		if item.Details["waitsFor"] != nil {
+			waits[item.EventId] = append(waits[item.EventId], i)
+		}
+	}
+	request := 0
+	for _, n := range nodes {
+		if n.Depth == 0 {
+			request = len(steps)
+		}
+		if n.Kind != client.TraceNodeHandler || n.Tap || len(waits[n.RecordId]) == 0 {
+			steps = append(steps, n)
+			continue
+		}
+		for _, i := range waits[n.RecordId] {
+			item := &trace.Items[i]
+			id := n.RecordId + "/" + item.Subscription
+			if why, ok := item.Details["why"].(string); ok && !slices.ContainsFunc(nodes, func(n client.TraceNode) bool { return n.Id == id }) {
+				notes[id] = "it " + why
+				steps = append(steps, client.TraceNode{Id: id, Parent: n.Parent, Depth: n.Depth, Kind: n.Kind, Name: item.Subscription, Tap: true, State: eventstate.Waiting})
+			}
+		}
+		if n.State == "taps only" { // nobody else has handled the event
+			n.State = eventstate.Waiting
+			if n.Name == endpoints.TopicsConsumer {
+				n.Name = forEndpoints
+			}
+		}
+		steps = append(steps, n)
+		if r := &steps[request]; slices.Contains([]string{"", "scheduled", eventstate.Handled, eventstate.Skipped}, r.State) {
+			r.State = eventstate.Waiting
+		}
+	}
+	return steps
+}
