@@ -4773,6 +4773,7 @@ components:
       properties:
         at: {type: string, format: date-time, description: the step's start}
         retrying: {type: integer, x-go-type-skip-optional-pointer: false, description: 'the step''s peak; absent: unknown, since NATS was down'}
+        planned: {type: integer, description: 'by how much the peak of retrying is lower without the postponed events; absent if 0'}
         exhausted: {type: integer, x-go-type-skip-optional-pointer: false, description: likewise}
         latencyP50Ms: {type: number, description: 'from written to handled by the owner, estimated from a sample of this outbox''s events; absent: none was handled'}
         latencyP95Ms: {type: number}

@@ -1351,6 +1351,9 @@ type ChartPoint struct {
 	LatencyP50Ms float32 `json:"latencyP50Ms,omitempty,omitzero"`
 	LatencyP95Ms float32 `json:"latencyP95Ms,omitempty,omitzero"`
 
+	// Planned by how much the peak of retrying is lower without the postponed events; absent if 0
+	Planned int `json:"planned,omitempty,omitzero"`
+
 	// Retrying the step's peak; absent: unknown, since NATS was down
 	Retrying *int `json:"retrying,omitempty"`
 }

@@ -45,5 +45,6 @@ begin
     execute format('%s as %L', split_part(pg_get_functiondef(f), E'\nAS $', 1), body);
 end $$;
 
+alter table if exists {{schema}}.chart_minute drop column if exists failing;
 alter table if exists {{schema}}.failure drop column if exists planned_in_order;
 alter table if exists {{schema}}.outbox drop column if exists wait_kind, drop column if exists wait_after, drop column if exists wait_since;

@@ -2,6 +2,7 @@
 alter table {{schema}}.outbox add column if not exists wait_kind text, add column if not exists wait_after integer[],
     add column if not exists wait_since timestamptz;
 alter table {{schema}}.failure add column if not exists planned_in_order boolean not null default false;
+alter table {{schema}}.chart_minute add column if not exists failing integer;
 
 do $$
 declare

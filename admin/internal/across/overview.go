@@ -139,7 +139,7 @@ func meshCauses(all parts[client.Overview], from part[client.Overview]) []client
 
 // belongsTo reports whether a cause in an outbox's overview is about that outbox, rather than the whole mesh.
 func belongsTo(c *client.Cause, p part[client.Overview]) bool {
-	if c.Code == client.EventsFailing {
+	if overview.IsOfRuns(c) {
 		return c.Source == p.Outbox.Source || overview.IsOfRows(c)
 	}
 	return overview.IsOfOutbox(c)

@@ -15,7 +15,10 @@ import (
 const Retention = 7 * 24 * time.Hour
 
 // Failures counts the failing events at one time.
-type Failures struct{ Retrying, Exhausted int }
+type Failures struct {
+	Retrying, Exhausted int
+	Failing             int // the retrying events that are not postponed
+}
 
 // A Point holds the figures of the period that starts at At.
 type Point struct {
@@ -28,7 +31,7 @@ func (p *Point) merge(other Point) (changed bool) {
 	p.Latency.merge(other.Latency)
 	if peak := other.Failures; peak != nil {
 		if p.Failures != nil {
-			peak = &Failures{max(peak.Retrying, p.Failures.Retrying), max(peak.Exhausted, p.Failures.Exhausted)}
+			peak = &Failures{max(peak.Retrying, p.Failures.Retrying), max(peak.Exhausted, p.Failures.Exhausted), max(peak.Failing, p.Failures.Failing)}
 		}
 		changed = p.Failures == nil || *peak != *p.Failures
 		p.Failures = peak
@@ -52,16 +55,16 @@ type Store struct {
 // save merges a minute's figures with those of other servers. All servers sample the same events, so the larger
 // histogram is kept instead of the sum.
 func (s Store) save(ctx context.Context, p Point) error {
-	var retrying, exhausted *int
+	var retrying, exhausted, failing *int
 	if f := p.Failures; f != nil {
-		retrying, exhausted = &f.Retrying, &f.Exhausted
+		retrying, exhausted, failing = &f.Retrying, &f.Exhausted, &f.Failing
 	}
 	_, err := s.DB.Exec(ctx, s.Schema.SQL(`
-		insert into {{schema}}.chart_minute as m (minute, retrying, exhausted, handled, latency) values ($1, $2, $3, $4, coalesce($5::bigint[], '{}'))
+		insert into {{schema}}.chart_minute as m (minute, retrying, exhausted, handled, latency, failing) values ($1, $2, $3, $4, coalesce($5::bigint[], '{}'), $6)
 		on conflict (minute) do update
-		set retrying = greatest(m.retrying, excluded.retrying), exhausted = greatest(m.exhausted, excluded.exhausted),
+		set retrying = greatest(m.retrying, excluded.retrying), exhausted = greatest(m.exhausted, excluded.exhausted), failing = greatest(m.failing, excluded.failing),
 			handled = greatest(m.handled, excluded.handled), latency = case when excluded.handled > m.handled then excluded.latency else m.latency end`),
-		p.At, retrying, exhausted, p.Latency.Count(), []int64(p.Latency))
+		p.At, retrying, exhausted, p.Latency.Count(), []int64(p.Latency), failing)
 	if err != nil {
 		return fmt.Errorf("charts: store a minute: %w", err)
 	}
@@ -80,20 +83,22 @@ func (s Store) purge(ctx context.Context, now time.Time) error {
 
 // Points returns one point for each step that has samples, starting at from, oldest first.
 func (s Store) Points(ctx context.Context, from time.Time, step time.Duration) (points []Point, err error) {
-	rows, err := s.DB.Query(ctx, s.Schema.SQL(`select minute, retrying, exhausted, latency from {{schema}}.chart_minute where minute >= $1 order by minute`), from)
+	rows, err := s.DB.Query(ctx, s.Schema.SQL(`
+		select minute, retrying, exhausted, coalesce(failing, retrying, 0), latency from {{schema}}.chart_minute where minute >= $1 order by minute`), from)
 	if err != nil {
 		return nil, fmt.Errorf("charts: read the minutes: %w", err)
 	}
 	var minute time.Time
 	var retrying, exhausted *int
+	var failing int
 	var latency []int64
-	_, err = pgx.ForEachRow(rows, []any{&minute, &retrying, &exhausted, &latency}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&minute, &retrying, &exhausted, &failing, &latency}, func() error {
 		if at := minute.Truncate(step).UTC(); len(points) == 0 || !points[len(points)-1].At.Equal(at) {
 			points = append(points, Point{At: at})
 		}
 		p := Point{Latency: latency}
 		if retrying != nil && exhausted != nil {
-			p.Failures = &Failures{*retrying, *exhausted}
+			p.Failures = &Failures{*retrying, *exhausted, failing}
 		}
 		points[len(points)-1].merge(p)
 		return nil

@@ -44,6 +44,7 @@ func (s *Handlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsP
 		point := client.ChartPoint{At: p.At}
 		if f := p.Failures; f != nil {
 			point.Retrying, point.Exhausted = &f.Retrying, &f.Exhausted
+			point.Planned = f.Retrying - f.Failing
 		}
 		if p.Latency.Count() > 0 {
 			point.LatencyP50Ms = render.Millis(p.Latency.Percentile(0.5))
@@ -128,7 +129,7 @@ func (s *Handlers) failureCounts(snap *snapshot.Snapshot) *charts.Failures {
 		return nil
 	}
 	all := snap.Tally(s.Failures).Totals(snap).All
-	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
+	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted, Failing: all.Retrying - all.Planned}
 }
 
 // newMarks returns the chart marks (replays, pauses, resumes) for new audit entries. It reads the audit log, because

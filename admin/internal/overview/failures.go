@@ -87,6 +87,9 @@ const eventsPostponed = "events_postponed"
 
 func isPostponed(c *client.Cause) bool { return c.ErrorCode == eventsPostponed || c.PlannedText != "" }
 
+// IsOfRuns reports whether a cause counts events by the result of their last run. Its Source is then their outbox.
+func IsOfRuns(c *client.Cause) bool { return c.Code == client.EventsFailing || isPostponed(c) }
+
 // postponedCause sums up the postponed events of one type. The largest group supplies the reason. Its code is that of
 // [overdueCauses].
 func postponedCause(groups []client.FailureGroup, subscription string) client.Cause {
@@ -99,13 +102,16 @@ func postponedCause(groups []client.FailureGroup, subscription string) client.Ca
 	c := client.Cause{Kind: "events", Code: client.EventsWaiting, ErrorCode: eventsPostponed, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
 		Error: g.Error, SampleError: g.SampleError, SampleId: g.SampleId, Subscription: subscription, Source: g.Source,
 		Command: "events ls --status postponed --consumer " + g.Consumer + " --type " + g.EventType}
+	if g.Subscription != "" { // "events ls" omits other outboxes' events, and those of taps
+		c.Command = "trace " + g.SampleId
+	}
 	for i := range groups {
 		c.Count += groups[i].Planned
 		if groups[i].FirstSeenAt.Before(c.Since) {
 			c.Since = groups[i].FirstSeenAt
 		}
 	}
-	c.Text = fmt.Sprintf("%s is postponed in %s (%s): %s.", c.EventType, c.Consumer, quantity.Of(c.Count, "event"), reasonOf(&c))
+	c.Text = fmt.Sprintf("%s is postponed in %s (%s): %s.", c.EventType, cmp.Or(g.Subscription, c.Consumer), quantity.Of(c.Count, "event"), reasonOf(&c))
 	if len(groups) > 1 {
 		c.Text += fmt.Sprintf(" There are %d different reasons.", len(groups))
 	}

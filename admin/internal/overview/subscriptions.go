@@ -34,6 +34,7 @@ func subscriptionCauses(o *draft, snap *snapshot.Snapshot, facts *subhealth.Fact
 		if sub.Durable == nil {
 			continue
 		}
+		addMissingHandler(o, sub.Name, &h)
 		*byLevel[h.Level]++
 		if len(h.Conditions) == 1 && h.Conditions[0].Planned {
 			o.Health.Planned++
@@ -100,6 +101,19 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []cause)
 		}
 	}
 	return causes
+}
+
+// addMissingHandler names a type that lacks a handler, unless a cause about its failing events does.
+func addMissingHandler(o *draft, name string, h *subhealth.Health) {
+	c, found := h.Find(subhealth.Retrying, subhealth.Blocked)
+	isNamed := func(other cause) bool { return other.condition == eventsUnhandled && other.Subscription == name }
+	if !found || len(c.MissingTypes) == 0 || c.Overtime || slices.ContainsFunc(o.causes, isNamed) {
+		return
+	}
+	missing := conditionCause(name, h, c).Cause
+	missing.ErrorCode = eventsUnhandled
+	missing.EventType = c.MissingTypes[0]
+	o.add(codedCause(missing))
 }
 
 // conditionCause words a condition. Most reuse the code of waiting events, because released clients accept only the known

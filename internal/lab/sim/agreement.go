@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/eventstate"
 )
 
 // checkRows: the rows tell what the handlers saw, and the overview, doctor and the metrics tell what the rows do.
@@ -55,6 +56,7 @@ func checkRow(w *world, f *facts, db *database, row client.Event) {
 		}
 		return
 	}
+	checkWait(w, f, r, e, row)
 	runs := filter(f.runsOf(r.name, e.Mark), func(r run) bool { return r.succeeded })
 	mayPass := len(w.twins(r, e)) > 0 || r.excused[e.Mark] != "" || row.Unowned
 	switch {
@@ -62,6 +64,21 @@ func checkRow(w *world, f *facts, db *database, row client.Event) {
 		f.expect("not-handled", r.name, "the row of %s is dispatched, but its handler never succeeded", e.Mark)
 	case w.checks("unsettled", !settled(row) && w.phase == healed && w.waits(f, r, e) != "", row.Id) && !settled(row):
 		f.expect(w.stuckOr("unsettled"), r.name, "the row of %s in %s stays %s %s, after %d successes", e.Mark, db.name, row.Status, row.ErrorCode, len(runs))
+	}
+}
+
+// checkWait: a row says that it is postponed if its handler keeps postponing it, and only if that has ever done so.
+func checkWait(w *world, f *facts, r *reader, e *event, row client.Event) {
+	runs := f.runsOf(r.name, e.Mark)
+	if len(runs) < 2 || settled(row) || r.name == "report" { // a reset postpones too
+		return
+	}
+	saysSo := eventstate.IsPostponement(row.WaitReason.Code)
+	keepsOn := postpones(e.Script) && runs[len(runs)-1].postponed && runs[len(runs)-2].postponed
+	deniesIt := !saysSo && (row.State == client.EventRetrying || row.WaitReason.Code == "queued")
+	excused := len(w.twins(r, e)) > 0 || w.timesMarked(e.Mark) > 0 || len(f.rowsOf(r.name, e)) > 1
+	if w.checks("disagree", excused, "wait", row.Id) && (saysSo && !postpones(e.Script) || keepsOn && deniesIt && w.phase == healed) {
+		f.expect("disagree", r.name, "%s follows the script %q, but its row is %s, with the reason %q", e.Mark, e.Script, row.State, row.WaitReason.Code)
 	}
 }
 

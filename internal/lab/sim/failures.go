@@ -14,7 +14,7 @@ import (
 var failures = feature{
 	name: "failures",
 	words: map[string]string{
-		"script":          "_ _ flaky fail fail poison bad postpone tomorrow panic hang stuck slow write",
+		"script":          "_ _ flaky fail fail poison bad postpone poll tomorrow panic hang stuck slow write",
 		"steps-retrying":  "handler:record handler:record handler:read handler:outcome handler:ack handler:commit relay:event relay:commit",
 		"steps-exhausted": "handler:letter handler:record handler:outcome handler:ack relay:commit",
 		"steps-failing":   "handler:record handler:outcome handler:ack",
@@ -22,7 +22,7 @@ var failures = feature{
 	},
 	ops: []op{{"mend", 1, func(w *world, _ line) bool { w.mended.Store(true); return false }}},
 	situations: []situation{
-		{name: "retrying", lines: "{emit} script={fail|fail|flaky|postpone|tomorrow}; {emit}; until {mark} failed"},
+		{name: "retrying", lines: "{emit} script={fail|fail|flaky|postpone|poll|tomorrow}; {emit}; until {mark} failed"},
 		{name: "exhausted", lines: "{emit} script={poison|poison|bad|fail}; {emit}; until {mark} exhausted; wait 300ms"},
 		{name: "stuck", lines: "{emit} script=stuck; {emit}; until {mark} running"},
 		{name: "running", lines: "{emit} script={slow|slow|hang}; {emit}; until {mark} running"},
@@ -40,6 +40,9 @@ const postponement = 10 * time.Second
 
 var errScript = errors.New("the script says so")
 
+// postpones reports whether a script postpones its event until it is mended. "poll" also fails once.
+func postpones(script string) bool { return script == "postpone" || script == "poll" }
+
 // follow plays an event's script. earlier counts the reader's earlier runs of the event.
 func (w *world) follow(ctx context.Context, p payload, earlier int, timeout time.Duration) error {
 	time.Sleep(20 * time.Millisecond)
@@ -49,11 +52,11 @@ func (w *world) follow(ctx context.Context, p payload, earlier int, timeout time
 	w.acted("failures")
 	broken, err := !w.mended.Load(), fmt.Errorf("%w, about %s", errScript, p.Secret)
 	switch {
-	case p.Script == "flaky" && earlier == 0, p.Script == "fail" && broken:
+	case p.Script == "flaky" && earlier == 0, p.Script == "poll" && earlier == 1, p.Script == "fail" && broken:
 		return err
 	case p.Script == "poison" && broken, p.Script == "bad": // only an edit helps a bad payload
 		return mesh.Permanent(err)
-	case p.Script == "postpone" && broken:
+	case postpones(p.Script) && broken:
 		return mesh.Postpone(postponement, err)
 	case p.Script == "tomorrow" && broken:
 		return mesh.RetryAfter(24*time.Hour, err)

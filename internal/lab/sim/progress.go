@@ -61,7 +61,7 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 		return "is " + r.stopped
 	case f.isDead(r, e):
 		return "is exhausted"
-	case (e.Script == "postpone" && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
+	case (postpones(e.Script) && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
 		return "is postponed"
 	case e.Script == "fail" && !w.mended.Load() && r.owner == nil && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(r run) bool { return r.settings.hasDefaults() }):
 		return "is retried"

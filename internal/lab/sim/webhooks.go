@@ -172,7 +172,7 @@ func (w *world) receive(conn net.Conn) {
 			return
 		}
 		check(json.Unmarshal(body, &d.Data))
-		if d.Data.Script == "panic" || d.Data.Script == "postpone" { // a receiver can do neither
+		if d.Data.Script == "panic" || postpones(d.Data.Script) { // a receiver can do neither
 			d.Data.Script = "flaky"
 		}
 		w.acted("webhooks")

@@ -289,7 +289,8 @@ create table {{schema}}.chart_minute (
     retrying  integer, -- the minute's peak; null: unknown
     exhausted integer,
     handled   bigint not null,   -- the sum of latency
-    latency   integer[] not null -- events by the time from written to handled: element n ends at 2^((n-1)/4) ms
+    latency   integer[] not null, -- events by the time from written to handled: element n ends at 2^((n-1)/4) ms
+    failing   integer -- the peak of the retrying events that are not postponed; null before 0.8
 );
 
 create table {{schema}}.chart_mark (

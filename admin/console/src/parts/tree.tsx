@@ -12,7 +12,7 @@ import { now, second, span } from '../time';
 import { count, gist, stateWord } from '../words';
 import { OutboxTag } from './outboxes';
 import { Failed } from './states';
-import { Mark, shapeOfState as shapeOf } from './status';
+import { isPostponed, Mark, shapeOfState as shapeOf } from './status';
 import { At } from './when';
 import { type Open, Why } from './why';
 import '../style/tree.css';
@@ -49,7 +49,7 @@ async function explained(steps: Step[], signal: AbortSignal): Promise<Step[]> {
   const events = new Map(pages.flatMap((page) => page.items).map((e) => [e.id, e]));
   const all = steps.map((s): Step => {
     const e = hasRow(s) ? events.get(s.recordId ?? '') : undefined;
-    return e ? { ...s, waitReason: e.waitReason, running: e.running, outbox: e.outbox, state: e.running ? 'running' : s.state } : s;
+    return e ? { ...s, waitReason: e.waitReason, running: e.running, outbox: e.outbox, state: e.running ? 'running' : isPostponed(e) ? 'postponed' : s.state } : s;
   });
   const onlyRuns = (request: Step) => all.every((s) => s.traceId !== request.traceId || s.kind === 'request' || !isOpen(s) || s.running);
   return all.map((s) => (s.kind === 'request' && isOpen(s) && traces.includes(s.traceId) && onlyRuns(s) ? { ...s, state: 'running' } : s));
@@ -173,7 +173,7 @@ function noteOf(step: Step): string {
   if (step.kind === 'missing') return 'It was purged, or belongs to another trace or outbox.';
   if (step.notBefore) return `Due in ${span(Date.parse(step.notBefore) - now.value)}`;
   if (step.state === 'not copied') return 'The relay has yet to make its copy.';
-  if (step.state === 'postponed') return gist(step.error ?? step.errorCode);
+  if (step.state === 'postponed') return gist(step.error ?? step.errorCode) || 'Later events of its aggregate wait for it.';
   if (!step.failures) return '';
   return step.errorCode ? `${count(step.failures, 'failed attempt')}: ${gist(step.error ?? step.errorCode)}` : `After ${count(step.failures, 'failed attempt')}`;
 }

@@ -118,3 +118,28 @@ func TestTerminalSaysWaitingForHeldEventsAlsoInAPipe(t *testing.T) {
 	o.expect(exitUsage, "", "must be retrying, exhausted or skipped", "events replay --yes --status exausted")
 	o.expect(exitUsage, "", "use retrying", "events ls --status postponed,waiting")
 }
+
+func TestOrderedPostponedEventIsListedAsPostponedAndAsWaiting(t *testing.T) {
+	t.Parallel()
+	o, _ := operatedDirectly(t)
+	o.Relay(outbox.RelayConfig{})
+	shipping := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Postpone(time.Hour, errors.New("not paid yet"))
+	})
+	shipping.Ordered = true
+	o.Handle(shipping)
+	written := o.Write(meshtest.Event("shipping"), meshtest.Event("shipping"))
+	unpaid, follower := written[0].Row.ID, written[1].Row.ID
+
+	awaitScreen(t, "events ls --status postponed", " postponed ")
+	for status, want := range map[string][2]bool{"postponed": {true, false}, "waiting": {true, true}, "retrying": {false, false}} {
+		out := o.expect(exitOK, "", "", "events ls -o json --status "+status)
+		if got := [2]bool{strings.Contains(out, unpaid), strings.Contains(out, follower)}; got != want || strings.Contains(out, `"state": "postponed"`) {
+			t.Errorf("--status %s lists the event and its follower: %v, want %v\n%s", status, got, want, out)
+		}
+	}
+	awaitScreen(t, "subs show shipping", "1 waiting", "1 postponed, 0 retrying")
+	awaitScreen(t, "trace "+unpaid, "handler shipping postponed", "wait for it. └")
+	o.expect(exitOK, "", "", "events skip --status postponed --yes --reason cancelled")
+	o.AwaitStatus(unpaid, outbox.StatusSkipped)
+}

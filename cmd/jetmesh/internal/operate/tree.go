@@ -123,7 +123,7 @@ func stepNote(n *client.TraceNode) string {
 		return "purged, or in another trace or outbox: " + n.RecordId
 	case !n.NotBefore.IsZero():
 		return "due at " + Time(n.NotBefore)
-	case n.State == eventstate.Postponed:
+	case n.State == eventstate.Postponed && n.ErrorCode != "":
 		return cmp.Or(errorgroup.Gist(n.Error), n.ErrorCode) + ": " + n.RecordId
 	case n.ErrorCode != "":
 		return fmt.Sprintf("%s (%s): %s", cmp.Or(errorgroup.Gist(n.Error), n.ErrorCode), quantity.Grouped(n.Failures, "failed attempt"), n.RecordId)

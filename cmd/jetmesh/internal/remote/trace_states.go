@@ -28,6 +28,9 @@ func (c *adminCall) explainSteps(nodes []client.TraceNode) map[string]string {
 			if at.WaitReason.Code == eventstate.Postponed { // the tree adds the reason
 				notes[n.Id] = "for " + elapsed(at.WaitReason.Since) + " so far:"
 			}
+			if at.WaitReason.Code == eventstate.PostponedInOrder {
+				n.Planned = true
+			}
 			if at.EventState == client.EventRunning {
 				n.State = eventstate.Running
 			}
@@ -53,7 +56,7 @@ func (c *adminCall) statusOfStep(n *client.TraceNode) client.SubscriberStatus {
 }
 
 func stateOfStep(n *client.TraceNode) string {
-	if n.Planned && n.State == eventstate.Retrying {
+	if n.Planned && n.State != eventstate.Running {
 		return eventstate.Postponed
 	}
 	return n.State

@@ -52,7 +52,7 @@ function shared({ from, to, stepSeconds, marks }: Charts) {
 
 function FailureChart({ charts }: { charts: Charts }): JSX.Element {
   const known = charts.points.filter((p) => p.exhausted !== undefined);
-  const exhausted = known.map((p) => p.exhausted ?? 0), retrying = known.map((p) => p.retrying ?? 0);
+  const exhausted = known.map((p) => p.exhausted ?? 0), retrying = known.map((p) => (p.retrying ?? 0) - (p.planned ?? 0));
   const peak = (values: number[]) => (values.length > 0 ? number(Math.max(...values)) : '–');
   return (
     <Chart

@@ -52,7 +52,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
         return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. No attempts are left: replay or skip it.{paused} {r.running && runSentence(r.running)}</>;
       }
       if (isPostponed(r)) {
-        return <>{r.consumer} has postponed this event for {span(now.value - Date.parse(r.waitReason?.since ?? r.updatedAt))} so far{r.errorMessage && <>: <q>{gist(r.errorMessage)}</q></>}. This is no failure. {paused || `The next delivery is${comes(r)}.`}</>;
+        return <>{r.consumer} has postponed this event for {span(now.value - Date.parse(r.waitReason?.since ?? r.updatedAt))} so far{r.errorMessage && <>: <q>{gist(r.errorMessage)}</q></>}. This is no failure. {paused || (r.waitReason?.until ? `The next delivery is${comes(r)}.` : 'Later events of its aggregate wait for it.')}</>;
       }
       if (r.retryCount === 0) return <>{r.consumer} is not accepting events. {paused || `The next delivery is${comes(r)} and does not use up an attempt.`}</>;
       return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && ` (limit ${r.maxRetries})`}. {paused || `The next attempt is${comes(r)}.`}</>;

@@ -48,7 +48,7 @@ const isOld = (counts: Live<Counts | null>) => counts.error?.status === 404;
 export function tabFilter(counts: Live<Counts | null>): Query {
   const state = chosenState();
   if (!state) return {};
-  if (state === 'postponed') return { state: 'retrying', planned: 'true' };
+  if (state === 'postponed') return { state: counts.value?.plannedInOrder ? ['waiting', 'retrying'] : 'retrying', planned: 'true' };
   if (state === 'retrying' && counts.value?.planned) return { state, planned: 'false' }; // a server before 0.7 refuses the filter
   return (isOld(counts) ? before06[state] : undefined) ?? { state };
 }
@@ -63,7 +63,8 @@ export function forServer(filter: Query, counts: Live<Counts | null>): Query {
 /** The states of events, each with the length of its list. */
 export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
   const { query, all } = place.value;
-  const c = counts.value && postponedApart(counts.value);
+  const apart = counts.value && postponedApart(counts.value);
+  const c = apart && { ...apart, postponed: apart.postponed + (apart.plannedInOrder ?? 0) }; // the list of waiting events has those too
   const narrowed = replaced.some((name) => query.has(name)) || query.has('sort');
   const current = chosenState() || (query.get('exhausted') === 'true' ? 'exhausted' : narrowed ? undefined : '');
   const tab = (state: string, text: string | undefined, word: JSX.Element) => {
@@ -73,7 +74,7 @@ export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
   };
   const hasTab = (state: string) => (state === 'postponed' ? !!c?.postponed || current === state : !isOld(counts) || before06[state]);
   const due = states.filter((state) => state !== 'scheduled');
-  const total = c ? number(due.reduce((n, state) => n + (c[state] ?? 0), 0)) + (due.some((state) => c.atLeast?.includes(state)) ? '+' : '') : undefined;
+  const total = apart ? number(due.reduce((n, state) => n + (apart[state] ?? 0), 0)) + (due.some((state) => apart.atLeast?.includes(state)) ? '+' : '') : undefined;
   return (
     <nav class="seg tabs" aria-label="State">
       {tab('', total, <span title="All events that are due. Scheduled events have only their own tab.">All</span>)}

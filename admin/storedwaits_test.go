@@ -1,0 +1,255 @@
+//go:build full
+
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// listed returns the aggregate ids of all pages of a list, in its order.
+func (o *onCall) listed(query string) (aggregates []string) {
+	o.t.Helper()
+	for cursor := ""; ; {
+		page := look[client.EventPage](o, "/events?"+query+cursor)
+		for _, e := range page.Items {
+			aggregates = append(aggregates, e.AggregateId)
+		}
+		if page.NextCursor == "" {
+			return aggregates
+		}
+		cursor = "&cursor=" + page.NextCursor
+	}
+}
+
+// shipping is an ordered subscriber that keeps failing for the aggregate "broken", and postpones the others. It first
+// fails once for those whose id begins with "failed".
+func shipping(delay time.Duration) mesh.Subscription {
+	var runs runLog
+	sub := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		switch {
+		case d.AggregateID == "broken":
+			return mesh.RetryAfter(time.Hour, errors.New("the carrier is down"))
+		case strings.HasPrefix(d.AggregateID, "failed") && runs.start(d.ID):
+			return mesh.RetryAfter(time.Second, errors.New("the carrier is down"))
+		}
+		return mesh.Postpone(delay, errors.New("not paid yet"))
+	})
+	sub.Ordered = true
+	return sub
+}
+
+func TestOrderedPostponementsAreListedAndKeepTheirStates(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Mesh.Defaults.Release = "0.7"
+		o.Handle(shipping(20 * time.Second))
+		ids := o.writeFor("shipping", "new1", "failed1", "new2", "broken", "failed2", "new1")
+		time.Sleep(15 * time.Second)
+		for query, want := range map[string]string{
+			"state=waiting&state=retrying&planned=true":         "failed2 new2 failed1 new1",
+			"state=waiting&state=retrying&planned=true&limit=1": "failed2 new2 failed1 new1",
+			"state=waiting&planned=true":                        "new2 new1",
+			"state=waiting":                                     "new1 new2 new1",
+			"state=retrying":                                    "failed2 broken failed1",
+			"planned=false":                                     "broken",
+		} {
+			if got := strings.Join(o.listed(query), " "); got != want {
+				t.Errorf("%s lists %q, want %q", query, got, want)
+			}
+		}
+		for i, want := range []string{"waiting postponed_in_order ", "retrying postponed_in_order not paid yet"} {
+			e := look[client.EventDetail](o, "/events/"+ids[i])
+			if got := fmt.Sprint(e.State, " ", e.WaitReason.Code, " ", e.ErrorMessage); got != want || e.WaitReason.Since.IsZero() {
+				t.Errorf("event %d is %q since %s, want %q", i, got, e.WaitReason.Since, want)
+			}
+		}
+		c := look[client.EventCounts](o, "/event-counts")
+		if got, want := [4]int{c.Waiting, c.PlannedInOrder, c.Retrying, c.Planned}, [4]int{3, 2, 3, 2}; got != want {
+			t.Errorf("waiting, of these postponed, retrying, of these postponed: got %v, want %v", got, want)
+		}
+		p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"state":["waiting","retrying"],"planned":true}}`)
+		if p.Total != 4 || p.Planned != 4 {
+			t.Errorf("a skip of postponed events takes %d, of which %d are postponed; want 4", p.Total, p.Planned)
+		}
+		services := look[client.MeshMap](o, "/map").Services
+		if !slices.ContainsFunc(services, func(s client.MapService) bool { return s.Retrying == 1 }) {
+			t.Errorf("the map lacks a service with one retrying event: %+v", services)
+		}
+	})
+}
+
+func TestSkipOfFailuresLeavesAnyNumberOfOrderedPostponements(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Handle(shipping(time.Hour))
+		events := []mesh.Event{meshtest.Event("shipping")}
+		events[0].AggregateID = "broken"
+		for i := range 1010 { // more than a process's report lists
+			events = append(events, meshtest.Event("shipping"))
+			events[i+1].AggregateID = "failed" + strconv.Itoa(i)
+		}
+		o.Write(events...)
+		time.Sleep(40 * time.Second)
+		p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"consumer":["shipping"],"planned":false}}`)
+		if p.Total != 1 {
+			t.Errorf("a skip of failures takes %d events, want 1", p.Total)
+		}
+	})
+}
+
+func TestSkipOfFailuresLeavesOrderedEventsThatRelease07MayHavePostponed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		_, stop := o.Handle(shipping(time.Hour))
+		ids := o.writeFor("shipping", "broken", "failed")
+		time.Sleep(10 * time.Second)
+		stop()
+		expect := func(total int, note string) {
+			t.Helper()
+			time.Sleep(20 * time.Second)
+			p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"consumer":["shipping"],"planned":false}}`)
+			if p.Total != total || !strings.Contains(fmt.Sprint(p.Notes), note) {
+				t.Errorf("a skip of failures takes %d events, and says %v; want %d and %q", p.Total, p.Notes, total, note)
+			}
+		}
+		// A relay of 0.7 stores no wait.
+		if _, err := o.Pool.Exec(t.Context(), `update mesh.failure set planned_in_order = false; update mesh.outbox set wait_after = null`); err != nil {
+			t.Fatal(err)
+		}
+		expect(1, "")
+		// A process of 0.7 drops the field when it writes a record.
+		l := meshaccess.Engine(o.NewMesh()).Ledger
+		for _, id := range ids {
+			forgetWait(t, l, id)
+		}
+		expect(0, "leaves out 2 retrying events")
+	})
+}
+
+func forgetWait(t *testing.T, l *ledger.Ledger, id string) {
+	t.Helper()
+	rec, revision, err := l.Record(t.Context(), "shipping", id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rec.Wait = ""
+	if _, err := l.Store(t.Context(), rec, revision); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The rows of a tap's events, like those of another outbox, tell this admin server nothing.
+func TestRecordSaysThatAFailedEventIsNowPostponed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Mesh.Defaults.Release = "0.7"
+		o.Handle(mesh.Tap("audit", shipping(time.Minute)))
+		o.writeFor("shipping", "failed")
+		time.Sleep(30 * time.Second)
+		o.expectHealth("audit", "healthy ok")
+		groups := look[client.FailureGroupList](o, "/failure-groups").Groups
+		if len(groups) != 1 || groups[0].Planned != 1 || groups[0].SampleError != "not paid yet" {
+			t.Errorf("want one postponed event with its reason, got %+v", groups)
+		}
+	})
+}
+
+func TestHandlersOwnWordsDoNotMakeAPostponementAFailure(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Handle(mesh.Handle(mesh.RawRoute("flow-meters", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+			return mesh.Postpone(time.Hour, errors.New("the run of read model meters has not ended"))
+		}))
+		o.write("flow-meters", 1)
+		time.Sleep(5 * time.Second)
+		if got := o.listed("planned=true"); len(got) != 1 {
+			t.Errorf("%d events are postponed, want 1", len(got))
+		}
+	})
+}
+
+// deploy starts a version of an ordered subscriber that handles the given types.
+func (o *onCall) deploy(instance string, handled *atomic.Int64, types ...string) (stop func()) {
+	service := *o.Env
+	service.Mesh.Instance = instance
+	service.Mesh.Defaults.Release = "0.8"
+	var subs []mesh.Subscription
+	for _, eventType := range types {
+		sub := mesh.Handle(mesh.RawRoute("shipping", eventType), func(context.Context, mesh.Delivery[[]byte]) error {
+			handled.Add(1)
+			return nil
+		})
+		sub.Ordered = true
+		subs = append(subs, sub)
+	}
+	_, stop = service.Handle(subs...)
+	return stop
+}
+
+func (o *onCall) writeTypes(aggregate string, types ...string) (first string) {
+	for _, eventType := range types {
+		e := meshtest.Event("shipping")
+		e.Type, e.AggregateID = eventType, aggregate
+		if id := o.Write(e)[0].Row.ID; first == "" {
+			first = id
+		}
+	}
+	return first
+}
+
+func TestRollbackNamesTheMissingHandler(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var handled atomic.Int64
+		rollBack := o.deploy("v2", &handled, "order.placed", "order.changed")
+		o.deploy("v1", &handled, "order.placed")
+		rollBack()
+		id := o.writeTypes("1", "order.changed", "order.placed")
+		for range 19 { // other orders go on, so the subscriber never stands still
+			o.writeTypes("2", "order.placed")
+			time.Sleep(5 * time.Second)
+		}
+		time.Sleep(15 * time.Second)
+		o.expectHealth("shipping", "blocked attention")
+		o.expectFirst("has had no handler for order.changed", "topics unsubscribe")
+		o.expectFinding("warning", "subscription.lag", "no handler for order.changed")
+		if why := look[client.EventDetail](o, "/events/"+id).WaitReason; why.Code != "no_handler" {
+			t.Errorf("the event waits because: %+v", why)
+		}
+		o.deploy("v3", &handled, "order.placed", "order.changed")
+		o.awaitCalm()
+		meshtest.Await(t, "all events", func() bool { return handled.Load() == 21 })
+	})
+}
+
+func TestSlowRollingDeployOfANewHandlerCallsNobody(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var handled atomic.Int64
+		o.deploy("v1", &handled, "order.placed")
+		for i := range 30 {
+			if i == 6 { // the writer has had its new code for a minute
+				o.deploy("v2", &handled, "order.placed", "order.changed")
+			}
+			o.writeTypes(strconv.Itoa(i%3), "order.changed", "order.placed")
+			time.Sleep(10 * time.Second)
+			o.expectNobodyCalled()
+		}
+		meshtest.Await(t, "all events", func() bool { return handled.Load() == 60 })
+	})
+}
