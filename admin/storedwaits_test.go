@@ -237,6 +237,23 @@ func TestRollbackNamesTheMissingHandler(t *testing.T) {
 	})
 }
 
+func TestLongRetryThatMeetsAnOldProcessIsNoMissingHandler(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		failing := mesh.Handle(mesh.RawRoute("shipping", "order.changed"), func(context.Context, mesh.Delivery[[]byte]) error {
+			return mesh.RetryAfter(20*time.Second, errors.New("the carrier is down"))
+		})
+		failing.Ordered = true
+		_, stop := o.Handle(failing)
+		o.writeTypes("1", "order.changed")
+		time.Sleep(110 * time.Second)
+		o.deploy("v1", new(atomic.Int64), "order.placed")
+		stop()
+		time.Sleep(time.Minute)
+		o.expectNobodyCalled()
+	})
+}
+
 func TestSlowRollingDeployOfANewHandlerCallsNobody(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

@@ -267,7 +267,7 @@ func (n *counter) classify(c *clauses, source string, states []string) string {
 	q.addTo(c, func(string) bool { return false })
 	planned := "false"
 	if slices.Contains(states, eventstate.Waiting) { // scheduled events lack the columns
-		planned = isPostponedSQL
+		planned = eventstate.PlannedSQL
 	}
 	return `select o.seq, o.consumer, ` + planned + ` as planned, ` + q.stateOfRow(c) + ` as state, ` + c.where() + ` as matches from (` + source + `) o`
 }

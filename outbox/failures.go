@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh/meshtype"
@@ -160,7 +159,7 @@ func (s Schema) PostponedSince(ctx context.Context, db Querier, seqs []int64) (m
 	}
 	since := map[int64]time.Time{}
 	for seq, w := range waits {
-		if w.Kind == eventstate.WaitPostponed && !w.InOrder {
+		if w.Kind.IsPlanned() && !w.InOrder {
 			since[seq] = w.Since
 		}
 	}

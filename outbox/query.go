@@ -256,7 +256,7 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 		c.add(q.stateOfRow(c)+" = any($%d)", q.States)
 	}
 	if q.isWaitingPart() {
-		c.conditions = append(c.conditions, isPostponedSQL)
+		c.conditions = append(c.conditions, eventstate.PlannedSQL)
 	}
 	if q.Tenant != "" {
 		c.add(tenant.OfSQL("o.headers")+" = $%d", q.Tenant)

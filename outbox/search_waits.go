@@ -15,9 +15,6 @@ import (
 // An event that an ordered subscriber has postponed, and that has never failed, is waiting. Table failure lacks it, so a
 // query for postponed events has two parts.
 
-// isPostponedSQL is the condition that the handler of outbox row o has postponed it.
-const isPostponedSQL = eventstate.WaitSQL + ` = '` + string(eventstate.WaitPostponed) + `'`
-
 // waitingPart returns the part of a query for postponed events that table failure cannot answer.
 func (q Query) waitingPart() (_ Query, found bool) {
 	if q.Planned == nil || !*q.Planned || !slices.Contains(q.States, eventstate.Waiting) || q.hasFilterOnFailure() {

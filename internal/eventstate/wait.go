@@ -15,6 +15,12 @@ const (
 	WaitFault     Wait = "fault"      // jetmesh could not run the event, or a webhook's endpoint is unavailable
 )
 
+// IsPlanned reports whether a handler or an operator has asked for the wait. Users see such an event as postponed.
+func (w Wait) IsPlanned() bool { return w == WaitPostponed || w == WaitCancelled }
+
+// PlannedSQL is [Wait.IsPlanned] for outbox row o.
+const PlannedSQL = WaitSQL + ` in ('postponed', 'cancelled')`
+
 // WaitSQL is the SQL expression for the wait of outbox row o, or null. A wait holds until the row is settled, or gets a
 // later generation or attempt. So no other statement has to clear it, and neither does a relay before 0.8.
 const WaitSQL = `(case when o.status in ('pending', 'dispatching', 'failed') and o.wait_after >= array[o.generation, o.attempt]

@@ -58,6 +58,8 @@ type Record struct {
 	// Wait says why a failed event waits now: "retry", "postponed", "no_handler", "cancelled" or "fault". It is empty if
 	// a program before 0.8 wrote the record last.
 	Wait string `json:"wait,omitempty"`
+	// WaitReason is the text of the last run, if that came after the failure and was no attempt.
+	WaitReason string `json:"waitReason,omitempty"`
 }
 
 // Closed reports whether no attempt is planned or wanted any more.
@@ -76,6 +78,7 @@ func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	r.Marked = false
 	r.WaitsInOutbox = false
 	r.Wait = string(eventstate.WaitRetry)
+	r.WaitReason = ""
 	r.RetryCount++
 	r.ErrorCode = f.Code
 	r.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)

@@ -171,6 +171,7 @@ func (l Log) FindGaps(ctx context.Context, q outbox.Query, registered []Subscrib
 
 func admitsNewCopies(q outbox.Query) bool {
 	admits := func(values []string, value string) bool { return len(values) == 0 || slices.Contains(values, value) }
-	ofFailures := len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero()
+	ofFailures := len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || q.Planned != nil ||
+		!q.FailedFrom.IsZero()
 	return !ofFailures && admits(q.Statuses, outbox.StatusPending) && admits(q.States, eventstate.Waiting)
 }

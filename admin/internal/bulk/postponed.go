@@ -57,7 +57,7 @@ func (s *Handlers) postponedAmong(ctx context.Context, ids []string) (postponed 
 	}
 	waits, err := s.Waits(ctx, seqs)
 	for _, c := range selected {
-		if waits[c.Seq].Kind == eventstate.WaitPostponed {
+		if waits[c.Seq].Kind.IsPlanned() {
 			postponed = append(postponed, c.ID)
 		}
 	}

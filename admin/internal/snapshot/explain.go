@@ -78,7 +78,7 @@ func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state cl
 	if !wait.InOrder && x.unstored().Postponed[r.ID] {
 		wait = eventstate.StoredWait{Kind: eventstate.WaitPostponed, InOrder: true}
 	}
-	if state == client.EventRetrying && wait.Kind == eventstate.WaitPostponed {
+	if state == client.EventRetrying && wait.Kind.IsPlanned() {
 		return state, running, postponement(r, wait)
 	}
 	if state != client.EventWaiting || x.snap.At.IsZero() {
@@ -105,6 +105,9 @@ func postponement(r *outbox.Row, wait eventstate.StoredWait) client.WaitReason {
 		why.Text = "It has failed earlier, but its handler has postponed it since."
 	default:
 		why.Text = "Its handler has postponed it, which is no failure. Later events of its aggregate wait for it."
+	}
+	if wait.Kind == eventstate.WaitCancelled {
+		why.Text = "An operator has cancelled its run, so it runs again. This is no failure."
 	}
 	return why
 }
@@ -134,7 +137,7 @@ func (x *Explainer) reason(r *outbox.Row, wait eventstate.StoredWait, o *owner) 
 			why.Text += " That event was skipped, but its handler is still running."
 		}
 		return why
-	case wait.InOrder && wait.Kind == eventstate.WaitPostponed:
+	case wait.InOrder && wait.Kind.IsPlanned():
 		return postponement(r, wait)
 	case wait.Kind == eventstate.WaitNoHandler:
 		return client.WaitReason{Code: noHandler, Since: wait.Since.UTC(), Text: "It waits for a process of " + r.Consumer + " that has a handler for its type."}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -57,7 +58,7 @@ func TestEventForTapsAloneLacksNoSubscriber(t *testing.T) {
 	}}
 	x := snap.Explainer(t.Context(), nil)
 	for consumer, want := range map[string]string{"tapped": queued, "claimed": noSubscription, "left": noSubscription, "other": noSubscription} {
-		if _, _, why := x.Explain(&outbox.Row{Event: mesh.Event{Consumer: consumer}, Status: outbox.StatusPending}); why.Code != want {
+		if _, _, why := x.Explain(&outbox.Row{Event: mesh.Event{Consumer: consumer}, Status: outbox.StatusPending}, eventstate.StoredWait{}); why.Code != want {
 			t.Errorf("%s: got %+v, want the code %s", consumer, why, want)
 		}
 	}

@@ -15,7 +15,7 @@ func postponedAmong(ctx context.Context, s *handler.Deps, rows []outbox.Row) (ma
 	waits, err := s.Waits(ctx, handler.Unsettled(rows))
 	ids := map[string]bool{}
 	for i := range rows {
-		if rows[i].Status == outbox.StatusFailed && waits[rows[i].Seq].Kind == eventstate.WaitPostponed {
+		if rows[i].Status == outbox.StatusFailed && waits[rows[i].Seq].Kind.IsPlanned() {
 			ids[rows[i].ID] = true
 		}
 	}

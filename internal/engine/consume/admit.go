@@ -506,12 +506,7 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 
 // runsAlone reports whether the event has timed out before or may kill its process. Either would harm a whole batch.
 func (d *delivery) runsAlone() bool {
-	r := d.record
-	if r == nil {
-		return false
-	}
-	timedOut := len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == event.CodeTimeout
-	return timedOut || r.Starts > crashSuspectStarts
+	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
 }
 
 // hurryIfFollowed stops the wait for a full batch if a later event of the same ordered aggregate is queued behind this

@@ -192,7 +192,7 @@ func (s *slots) countShareLocked(d *delivery, sign int) {
 
 // countsAgainstTenant reports whether a call's result is a failure for rule 3. Only with Defaults, a postponement is one.
 func (r *runner) countsAgainstTenant(f *invoke.Failure) bool {
-	if isPlanned(f) {
+	if isPostponed(f) {
 		return r.bus.Defaults.Release != "" || compat.PostponedSlots.Old()
 	}
 	return f != nil

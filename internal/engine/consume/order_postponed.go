@@ -15,7 +15,7 @@ func (d *delivery) notePostponement(f *invoke.Failure) {
 		return
 	}
 	d.ordered.hasFailed.Store(d.record != nil && d.record.Status == meshtype.RecordFailed)
-	d.ordered.postponed.Store(isPlanned(f))
+	d.ordered.postponed.Store(isPostponed(f))
 }
 
 // postponed describes the marked messages, or returns nil.

@@ -23,7 +23,7 @@ func TestOnlyTheApplicationsPostponementIsPlanned(t *testing.T) {
 	} {
 		var f *invoke.Failure
 		invoke.Try(t.Context(), time.Minute, &f, func(context.Context) error { return err })
-		if isPlanned(f) != want {
+		if isPostponed(f) != want {
 			t.Errorf("%#v is planned: want %t", err, want)
 		}
 	}

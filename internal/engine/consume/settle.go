@@ -274,7 +274,7 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	o.Message = rec.ErrorMessage
 	o.Exhausted = rec.Exhausted
 	if !o.Succeeded() && !o.Exhausted {
-		o.Wait = eventstate.Wait(rec.Wait)
+		o.Wait = eventstate.WaitRetry
 	}
 	if n := len(rec.Attempts); n > 0 {
 		last := rec.Attempts[n-1]

@@ -14,24 +14,27 @@ import (
 // This file stores why an event waits after a run that was no attempt. An event that waits in its row says so in its
 // outcome. The others report it, and a failure record has it for the readers that have no row.
 
-// isPlanned reports whether the application has asked for the wait.
-func isPlanned(f *invoke.Failure) bool { return f != nil && f.Wait() == eventstate.WaitPostponed }
+// isPostponed reports whether the application has asked for the wait.
+func isPostponed(f *invoke.Failure) bool { return f != nil && f.Wait() == eventstate.WaitPostponed }
 
-// recordWait is [delivery.undoStart] for a postponed run. If the event has failed earlier, it also replaces that failure
-// with the reason of the wait.
+// recordWait is [delivery.undoStart] for a postponed run. If the event has failed earlier, it also notes why it waits now.
 func (d *delivery) recordWait(handlers context.Context, f *invoke.Failure) {
+	isOutdated := d.record != nil && (d.record.Generation != d.event.Generation || d.record.Exhausted)
+	if isOutdated || f.Outage || d.r.sub.Budget != nil { // webhook endpoints report their own states
+		d.undoStart(handlers)
+		return
+	}
 	rec := d.currentRecord()
 	changed := rec.Starts > 0
 	rec.Starts = max(rec.Starts-1, 0)
-	if rec.Status == meshtype.RecordFailed && !f.Outage && d.r.sub.Budget == nil { // webhook endpoints report their own states
-		changed = changed || rec.Wait != string(f.Wait())
+	if rec.Status == meshtype.RecordFailed {
+		changed = changed || rec.Wait != string(f.Wait()) // a new reason alone is not worth a write for each poll
 		rec.Wait = string(f.Wait())
+		rec.WaitReason = bounds.Clip(f.Text, bounds.MaxErrorText)
 		rec.WaitsInOutbox = d.hasRow()
-		rec.ErrorCode = f.Code
-		rec.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)
 	}
-	if isPlanned(f) && d.restartRetries(rec) {
-		changed = true
+	if isPostponed(f) && d.restartRetries(rec) {
+		changed = d.record != nil || d.r.ledger.HasRoom(handlers, d.r.bus.Log)
 	}
 	if changed {
 		d.amendRecord(handlers, rec)
@@ -52,7 +55,7 @@ type reportedWait struct {
 // reportWait returns the settlement of an event that waits in its process. Its outcome tells the row why, unless the row
 // knows that already.
 func (d *delivery) reportWait(o wire.Outcome) settlement {
-	if d.ordered == nil || d.source() == "" {
+	if d.ordered == nil || d.source() == "" || d.r.sub.Budget != nil {
 		return settlement{}
 	}
 	last := &d.ordered.reported
@@ -65,6 +68,10 @@ func (d *delivery) reportWait(o wire.Outcome) settlement {
 	report := wire.WaitReport(o.EventID, o.Generation, o.Attempt, o.Wait)
 	report.Code = o.Code
 	report.Message = o.Message
+	if rec := d.record; !o.Wait.IsPlanned() && rec != nil && rec.ErrorCode != "" { // the event is still failing, for its last error
+		report.Code = rec.ErrorCode
+		report.Message = rec.ErrorMessage
+	}
 	report.StartedAt = o.StartedAt
 	return settlement{source: d.source(), outcome: report}
 }

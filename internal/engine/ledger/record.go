@@ -34,9 +34,9 @@ func InOvertime(r *meshtype.Record) bool {
 	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.FailingSince.IsZero() && SurplusFailures(r) >= 0
 }
 
-// IsPostponed reports whether the event has failed earlier, and its handler has postponed it since.
+// IsPostponed reports whether the event has failed earlier, and was postponed since.
 func IsPostponed(r *meshtype.Record) bool {
-	return r.Status == meshtype.RecordFailed && !r.Exhausted && r.Wait == string(eventstate.WaitPostponed)
+	return r.Status == meshtype.RecordFailed && !r.Exhausted && eventstate.Wait(r.Wait).IsPlanned()
 }
 
 // NewRecord makes the record of an event that has not failed yet.
@@ -57,6 +57,7 @@ func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event
 	r.Exhausted = false
 	r.WaitsInOutbox = false
 	r.Wait = ""
+	r.WaitReason = ""
 	if f == nil {
 		r.FailingSince = time.Time{}
 	} else {

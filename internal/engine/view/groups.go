@@ -7,6 +7,7 @@ import (
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -70,7 +71,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 		g := groups[k]
 		if g == nil {
 			g = &FailureGroup{Subscription: r.Subscription, Source: r.Source, Consumer: r.Consumer, EventType: r.EventType, AggregateType: r.AggregateType, Status: r.Status,
-				ErrorCode: r.ErrorCode, Error: errorgroup.Pattern(r.ErrorMessage), Fingerprint: r.fingerprint, FirstSeenAt: r.CreatedAt}
+				ErrorCode: r.code(), Error: errorgroup.Pattern(r.text()), Fingerprint: r.fingerprint, FirstSeenAt: r.CreatedAt}
 			groups[k] = g
 			list = append(list, g)
 			variants[g] = variantTally{}
@@ -86,6 +87,21 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	return list, v.freshness()
 }
 
+// text returns the error by which a record is grouped. As in a row, that is the reason of a postponed event.
+func (r *cachedRecord) text() string {
+	if ledger.IsPostponed(&r.Record) {
+		return r.WaitReason
+	}
+	return r.ErrorMessage
+}
+
+func (r *cachedRecord) code() string {
+	if ledger.IsPostponed(&r.Record) {
+		return event.CodeError
+	}
+	return r.ErrorCode
+}
+
 // An errorSignature holds the parts of a group's identity that derive from the error message.
 type errorSignature struct{ pattern, variant string }
 
@@ -95,12 +111,12 @@ func (r *cachedRecord) group(causes map[string]errorSignature) {
 	if r.fingerprint != "" {
 		return
 	}
-	c, known := causes[r.ErrorMessage]
+	c, known := causes[r.text()]
 	if !known {
-		c = errorSignature{errorgroup.Pattern(r.ErrorMessage), errorgroup.Variant(r.ErrorMessage)}
-		causes[r.ErrorMessage] = c
+		c = errorSignature{errorgroup.Pattern(r.text()), errorgroup.Variant(r.text())}
+		causes[r.text()] = c
 	}
-	r.fingerprint = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, c.pattern)
+	r.fingerprint = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.code(), c.pattern)
 	r.variant = c.variant
 }
 

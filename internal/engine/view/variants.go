@@ -38,13 +38,13 @@ func (f ErrorFilter) empty() bool {
 func (f ErrorFilter) matcher() func(*cachedRecord) bool {
 	contains := errorgroup.SearchBefore(f.Text, f.Hidden)
 	visible := func(r *cachedRecord) bool {
-		return f.HiddenIn == nil || errorgroup.SearchBefore(f.Text, f.HiddenIn(r.Source))(r.ErrorMessage)
+		return f.HiddenIn == nil || errorgroup.SearchBefore(f.Text, f.HiddenIn(r.Source))(r.text())
 	}
 	return func(r *cachedRecord) bool {
 		return (f.Source == "" || f.Source == r.Source) &&
 			(len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
-			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.ErrorMessage) && visible(r))
+			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.text()) && visible(r))
 	}
 }
 
@@ -134,7 +134,7 @@ func (t variantTally) add(r *cachedRecord) {
 	if !r.UpdatedAt.Before(c.sampledAt) {
 		c.sampledAt = r.UpdatedAt
 		c.Sample = r.EventID
-		c.Error = r.ErrorMessage
+		c.Error = r.text()
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // recordWaits stores why events wait in the process of an ordered subscriber. It changes nothing that could make the
-// relay send a row. A row that has failed earlier gets the reason as its error, like one that is postponed in its row.
+// relay send a row. A row that has failed earlier gets the report's error, which is the reason of a postponement.
 const recordWaits = `
 update {{schema}}.outbox o set wait_kind = u.kind, wait_after = array[u.generation, u.attempt - 1],
 	wait_since = coalesce(case when ` + eventstate.WaitSQL + ` = u.kind then o.wait_since end, u.since),

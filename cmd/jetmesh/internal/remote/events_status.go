@@ -262,7 +262,7 @@ func (f *eventFilter) hintAtUnskipped(c *adminCall) {
 
 // selectsWaiting reports whether the request has the state waiting. The older statuses do not count.
 func (f *eventFilter) selectsWaiting() bool {
-	return slices.Contains(f.byStatus.states, eventstate.Waiting)
+	return slices.Contains(f.byStatus.states, eventstate.Waiting) && f.isPostponed() == nil
 }
 
 // hintAtUncopied tells of the published events that wait, but that no list of events has.
