@@ -40,7 +40,7 @@ var releases = map[string]Values{"0.7": of07(), "0.8": of08()}
 
 func of07() Values {
 	return Values{
-		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys
+		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which a flow waits for an undo
 		Timeout:       30 * time.Second,
 		AwaitHandler:  10 * time.Minute,
 		ClaimTimeout:  time.Minute,
