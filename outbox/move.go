@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/identity"
@@ -116,11 +117,26 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(look), from.Subscription).Scan(&s.since, &noted); err != nil {
 		return fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
 	}
-	if !noted && from.Answered > 0 {
+	if !noted && from.Answered > 0 && !s.isMarkedBy(ctx, from.Subscription) {
 		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by %s if its handlers are not transactional",
 			from.Subscription, s.Inbox.name(), setting.Name("MoveOptions.Inbox, or set NoInbox", "--inbox-url, or give --no-inbox"))
 	}
 	return s.copyNotes(ctx, consumers, time.Time{})
+}
+
+// isMarkedBy reports whether the database's mark shows that the subscription runs there. The mark outlasts the notes of an
+// idle subscriber. A mark that cannot be read, as in an older schema, proves nothing.
+func (s *moveStore) isMarkedBy(ctx context.Context, subscription string) bool {
+	store := marks.In(meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket, s.op.Mesh.Now)
+	keeper := marks.Keeper{Store: store, DB: markedDatabase(s.Inbox)}
+	isHome, _ := keeper.IsHomeOf(ctx, subscription)
+	return isHome
+}
+
+type markedDatabase Database
+
+func (d markedDatabase) QueryRow(ctx context.Context, statement string, args []any, dest ...any) error {
+	return Database(d).db().QueryRow(ctx, d.Schema.SQL(statement), args...).Scan(dest...)
 }
 
 // requireLive refuses a database that lacks the latest rows and notes, because another one does its work.

@@ -112,3 +112,29 @@ func (k *Keeper) Runs(ctx context.Context) (runs []Run, err error) {
 	slices.SortFunc(runs, func(a, b Run) int { return a.SeenAt.Compare(b.SeenAt) })
 	return runs, err
 }
+
+// IsHomeOf reports whether a subscription's transactional handlers have last run on the keeper's database, and have
+// not worked on another one since they worked here. A database that lacks later commits, such as a clone, is nobody's home.
+func (k *Keeper) IsHomeOf(ctx context.Context, subscription string) (bool, error) {
+	c, err := k.compare(ctx)
+	if err != nil || c.wentBack() || c.replaced || c.row.Home != c.row.Here {
+		return false, err
+	}
+	copies, err := kv.Under[mark](ctx, k.Store.bucket, string(floors.Mark))
+	var ran, worked Run
+	for id, m := range copies {
+		for _, r := range m.Readers {
+			if r.Subscription != subscription {
+				continue
+			}
+			run := Run{SeenAt: r.SeenAt, Here: id == k.id}
+			if run.SeenAt.After(ran.SeenAt) {
+				ran = run
+			}
+			if len(r.Worked) > 0 && run.SeenAt.After(worked.SeenAt) {
+				worked = run
+			}
+		}
+	}
+	return err == nil && ran.Here && (worked.Here || worked.SeenAt.IsZero()), err
+}
