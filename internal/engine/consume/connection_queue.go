@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -30,11 +31,26 @@ const (
 type party struct {
 	used      time.Duration // the time for which it has held connections, on the share's clock
 	held      int
-	quick     bool      // it has ended a quick call since slowUntil
-	slowUntil time.Time // zero if it has had no slow call
+	quick     bool                  // it has ended a quick call since all of slowUntil
+	wasQuick  bool                  // at any time
+	slowUntil map[*tenant]time.Time // by the tenant of the slow call, which may be nil
 }
 
-func (p *party) isUntried() bool { return !p.quick && p.slowUntil.IsZero() }
+func (p *party) isUntried() bool { return !p.quick && len(p.slowUntil) == 0 }
+
+func (p *party) forgetSlowCalls(now time.Time) {
+	maps.DeleteFunc(p.slowUntil, func(_ *tenant, until time.Time) bool { return !now.Before(until) })
+}
+
+// forgetFailing forgets the slow calls of the tenants that have turned out to be failing, and so have left the party.
+func (p *party) forgetFailing(now time.Time) {
+	known := len(p.slowUntil)
+	maps.DeleteFunc(p.slowUntil, func(t *tenant, until time.Time) bool { return t != nil && t.failing.Load() && now.Before(until) })
+	if len(p.slowUntil) < known {
+		p.forgetSlowCalls(now)
+		p.quick = p.wasQuick && len(p.slowUntil) == 0
+	}
+}
 
 // A caller is the delivery that asks for a turn. It is zero for a batch or a guest.
 type caller struct {
@@ -110,7 +126,10 @@ func (t *shareTurn) beginLocked() {
 func (t *shareTurn) endLocked() {
 	now := time.Now()
 	t.chargeLocked(now)
-	t.party().quick = !now.Before(t.party().slowUntil)
+	party := t.party()
+	party.forgetSlowCalls(now)
+	party.quick = len(party.slowUntil) == 0
+	party.wasQuick = party.wasQuick || party.quick
 	t.member.turns--
 	removeFirst(&t.member.share.running, t)
 }
@@ -123,8 +142,11 @@ func (t *shareTurn) chargeLocked(now time.Time) {
 	party, took := t.party(), now.Sub(t.began)
 	party.used = min(party.used+now.Sub(t.charged), t.member.share.clock+slowTurn)
 	t.charged = now
-	if until := now.Add(slowMemory * took); took >= slowTurn && until.After(party.slowUntil) {
-		party.slowUntil = until
+	if until := now.Add(slowMemory * took); took >= slowTurn && until.After(party.slowUntil[t.tenant]) {
+		if party.slowUntil == nil {
+			party.slowUntil = map[*tenant]time.Time{}
+		}
+		party.slowUntil[t.tenant] = until
 		party.quick = false
 	}
 }
@@ -134,6 +156,9 @@ func (p *poolShare) grantLocked() {
 	now := time.Now()
 	for _, t := range p.running {
 		t.chargeLocked(now)
+	}
+	for _, m := range p.members {
+		m.others.forgetFailing(now)
 	}
 	for t := p.nextLocked(); t != nil; t = p.nextLocked() {
 		t.party().used = p.placeOf(t.party())

@@ -16,7 +16,8 @@ type modelPool struct {
 	share     *poolShare
 	size      int
 	calls     []*modelCall
-	slowUntil map[*shareMember]time.Time
+	slowCalls []slowModelCall
+	wasQuick  map[*shareMember]bool
 	quick     map[*shareMember]bool
 	used      map[*shareMember]time.Duration
 }
@@ -27,10 +28,30 @@ type modelCall struct {
 	started time.Time // zero while it waits
 }
 
+type slowModelCall struct {
+	*modelCall
+	until time.Time
+}
+
+func (p *modelPool) remembersSlowCall(m *shareMember) bool {
+	return slices.ContainsFunc(p.slowCalls, func(c slowModelCall) bool { return c.member == m && time.Now().Before(c.until) })
+}
+
+// excuseFailing takes the slow calls of failing tenants off their subscribers' account.
+func (p *modelPool) excuseFailing() {
+	all := slices.Clone(p.slowCalls)
+	p.slowCalls = slices.DeleteFunc(p.slowCalls, slowModelCall.isFailing)
+	for _, c := range all {
+		if c.isFailing() && time.Now().Before(c.until) {
+			p.quick[c.member] = p.wasQuick[c.member] && !p.remembersSlowCall(c.member)
+		}
+	}
+}
+
 func newModelPool(t *testing.T, connections, subscribers int) *modelPool {
 	p := &modelPool{
 		T: t, share: &poolShare{pool: new(int), connections: connections}, size: max(connections*3/4, 1),
-		slowUntil: map[*shareMember]time.Time{}, quick: map[*shareMember]bool{}, used: map[*shareMember]time.Duration{},
+		wasQuick: map[*shareMember]bool{}, quick: map[*shareMember]bool{}, used: map[*shareMember]time.Duration{},
 	}
 	for n := range subscribers {
 		p.share.members = append(p.share.members, &shareMember{share: p.share, name: fmt.Sprint("s", n)})
@@ -66,6 +87,7 @@ func anyCall(*modelCall) bool                 { return true }
 // change checks the promises of the manual after a step.
 func (p *modelPool) change(step func()) {
 	p.share.change(step)
+	p.excuseFailing()
 	var granted []*modelCall
 	for _, c := range p.calls {
 		if c.started.IsZero() && slices.Contains(p.share.running, c.shareTurn) {
@@ -104,7 +126,7 @@ func (p *modelPool) change(step func()) {
 func (p *modelPool) endCalls() {
 	for _, c := range p.calls {
 		if took := time.Since(c.started); !c.started.IsZero() && !c.isFailing() && took >= 5*time.Second {
-			p.slowUntil[c.member] = slices.MaxFunc([]time.Time{p.slowUntil[c.member], time.Now().Add(10 * took)}, time.Time.Compare)
+			p.slowCalls = append(p.slowCalls, slowModelCall{c, time.Now().Add(10 * took)})
 			p.quick[c.member] = false
 		}
 	}
@@ -113,7 +135,8 @@ func (p *modelPool) endCalls() {
 		if !c.started.IsZero() && time.Since(c.started) >= c.length {
 			p.used[c.member] += c.length
 			if !c.isFailing() {
-				p.quick[c.member] = !time.Now().Before(p.slowUntil[c.member])
+				p.quick[c.member] = !p.remembersSlowCall(c.member)
+				p.wasQuick[c.member] = p.wasQuick[c.member] || p.quick[c.member]
 			}
 			removeFirst(&p.calls, c)
 			p.change(c.endLocked)
@@ -242,5 +265,32 @@ func TestLoneSubscribersHealthyTenantGetsTheLastConnection(t *testing.T) {
 	p.askAtOnce(p.share.members[0], failingTenant())
 	if _, granted := p.askAtOnce(p.share.members[0], new(tenant)); !granted {
 		t.Error("the healthy tenant waits beside a free connection")
+	}
+}
+
+func TestHangOfATenantThatTurnsOutToFailDoesNotKeepItsSubscriberSlow(t *testing.T) {
+	t.Parallel()
+	for _, fails := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newModelPool(t, 4, 2)
+			m, rival, hanging := p.share.members[0], p.share.members[1], new(tenant)
+			guest := &shareMember{share: p.share, guest: true}
+			p.share.members = append(p.share.members, guest)
+			call := func(m *shareMember, t *tenant, length time.Duration) {
+				turn, _ := p.askAtOnce(m, t)
+				p.share.change(turn.beginLocked)
+				time.Sleep(length)
+				p.share.change(turn.endLocked)
+			}
+			call(rival, nil, 0)
+			call(m, new(tenant), 0)
+			call(m, hanging, 30*time.Second)
+			hanging.failing.Store(fails)
+			p.askAtOnce(guest, nil)
+			p.askAtOnce(guest, nil)
+			if _, granted := p.askAtOnce(m, new(tenant)); granted != fails {
+				t.Errorf("the slow tenant fails: %t, but another tenant gets the connection for quick calls: %t", fails, granted)
+			}
+		})
 	}
 }

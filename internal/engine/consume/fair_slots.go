@@ -222,7 +222,7 @@ func (s *slots) noteResult(d *delivery, failed bool) {
 	if t.isFailing() {
 		s.shares.failing += t.slots
 	}
-	if wasFailing := t.failing.Swap(t.isFailing()); wasFailing && !t.isFailing() {
+	if wasFailing := t.failing.Swap(t.isFailing()); wasFailing != t.isFailing() {
 		s.r.sub.reviewShares()
 	}
 	s.checkSurplusLocked(t)
