@@ -5,12 +5,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-const notWithdrawn = "A skip does not withdraw published events. A rebuild still runs them, and so does a new subscriber that starts in the past. " +
-	"If they are wrong, publish a correcting event, or run `jetmesh erase` on each aggregate that has only wrong events."
 
 // maxSkipSample bounds the events that a skipSample reads.
 const maxSkipSample = 10_000
@@ -33,5 +31,5 @@ func (s skipSample) notes(ctx context.Context, db *pgxpool.Pool, schema outbox.S
 	if err := db.QueryRow(ctx, schema.SQL(selectAnyCopy), []int64(s)).Scan(&published); err == nil && !published {
 		return nil
 	}
-	return []string{notWithdrawn}
+	return []string{subview.NotWithdrawn}
 }

@@ -46,6 +46,24 @@ func TestSkipAllDropsAnImportBehindABacklog(t *testing.T) {
 	b.sees("stats is a tap, and has no list of events.")
 }
 
+func TestSkipOfOnePublishedEventWarnsThatARebuildRunsIt(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	_, stop := startService(t, env, "billing", loyalty())
+	stop()
+	publishOrder(t, env, "bad")
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitCount(outbox.StatusDispatching, 1)
+	var id string
+	if err := env.Pool.QueryRow(t.Context(), `select id::text from mesh.outbox`).Scan(&id); err != nil {
+		t.Fatal(err)
+	}
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/events/" + id)
+	b.press("Skip…")
+	b.sees("A skip does not withdraw published events.")
+}
+
 func TestSearchFindsACustomerByMailAddress(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

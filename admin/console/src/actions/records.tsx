@@ -1,4 +1,8 @@
+import type { JSX } from 'preact';
+
 import { api, ask } from '../api/client';
+import { useLive } from '../api/live';
+import { Bar } from '../parts/states';
 import { link } from '../router';
 import { act } from './act';
 
@@ -23,12 +27,20 @@ export function replayEvent({ id, name, etag, after }: Target, pausedSubscriptio
   });
 }
 
+/** Warns if the event is a copy of a published event, which lists do not say. */
+function NotWithdrawn({ id }: { id: string }): JSX.Element | null {
+  const event = useLive(`skip ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id } }, signal })), { every: 0, always: true, final: () => true });
+  if (!event.value?.publishedId) return null;
+  return <Bar kind="is-info">A skip does not withdraw published events. A rebuild still runs this event, and so does a new subscriber that starts in the past.</Bar>;
+}
+
 export function skipEvent({ id, name, etag, after }: Target, runningOn?: string): void {
   const effect = runningOn
     ? `A skip does not stop the handler that is running on ${runningOn}. It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, cancel the run instead, or restart that process.`
     : 'The event will not be delivered to its handler.';
   act({
     title: `Skip ${name}?`, text: `${effect} You can replay ${runningOn ? 'the event' : 'it'} until its retention period ends.`, button: 'Skip', danger: true, reason: 'required',
+    fields: <NotWithdrawn id={id} />,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/events/{id}/skip', { params: { path: { id }, header: headers(key, etag) }, body: reason ? { reason } : {} })),
     done: { text: `Skipped ${name}`, then: { word: 'Undo: replay', go: () => replayEvent({ id, name, ...(after ? { after } : {}) }) } }, ...(after ? { after } : {}),
   });

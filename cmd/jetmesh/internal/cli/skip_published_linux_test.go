@@ -36,3 +36,23 @@ func TestSkipOfPublishedEventsWarnsAndIsListedLast(t *testing.T) {
 		t.Error("skipped events come before one that is retrying")
 	}
 }
+
+func TestSkipByIDWarnsOnceOfPublishedEvents(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
+	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return mesh.Permanent(errors.New("no")) }))
+	o.publishOrder(topic.Type)
+	o.publishOrder(topic.Type)
+	o.AwaitCount(outbox.StatusFailed, 2)
+	var copies string
+	if err := o.Pool.QueryRow(t.Context(), `select string_agg(id::text, ' ') from mesh.outbox`).Scan(&copies); err != nil {
+		t.Fatal(err)
+	}
+	for ids, want := range map[string]int{copies: 1, o.Write(meshtest.Event("stock"))[0].Row.ID: 0} {
+		if shown := onScreen(t, "events skip "+ids); strings.Count(shown, "A skip does not withdraw published events") != want {
+			t.Errorf("want %d warnings, got %q", want, shown)
+		}
+	}
+}

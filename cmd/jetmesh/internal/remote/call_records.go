@@ -133,8 +133,11 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 				text = a.describe(c.table(), answer.Value)
 			}
 			_, err = fmt.Fprintf(c.out, "%s %s %s\n", c.nounOf(k, answer.Value), operate.Printable(name), operate.Printable(text))
-			if a.warn != nil && a.warn(answer.Value) != "" {
-				c.printHint("%s", operate.Printable(a.warn(answer.Value)))
+			if a.warn == nil {
+				return err
+			}
+			if warning := a.warn(answer.Value); warning != "" {
+				c.printHint("%s", operate.Printable(warning))
 			}
 			return err
 		})

@@ -1,10 +1,13 @@
 package remote
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/diagnose/subview"
 )
 
 var (
@@ -45,7 +48,15 @@ func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
 func newEventsSkip(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipEvent, (*actionFlags).plainBody)}
-	one.warn = warnOfRunningHandler
+	var warned bool // once is enough for many ids
+	one.warn = func(answer any) string {
+		warning := warnOfRunningHandler(answer)
+		if warned || answer.(client.EventDetail).PublishedId == "" {
+			return warning
+		}
+		warned = true
+		return strings.TrimSpace(warning + " " + subview.NotWithdrawn)
+	}
 	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, resolve: f.resolveAction, needsCopies: f.selectsWaiting, after: f.hintAtUnskipped,
 		batch: batchAction((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
 	f.register(cmd, markableStates)
