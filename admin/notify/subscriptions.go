@@ -115,7 +115,7 @@ func (s *survey) healthProblems(context.Context) (found surveyResult, err error)
 			Key: sub.Name, Name: sub.Name, ID: c.State, Consumers: sub.Consumers, Early: s.now.Sub(since) < unhealthyAfter, Advice: c.Remedy + ".",
 			Cause: Cause{Text: shortLine("It " + c.Evidence + "."), Count: h.Waiting, Since: since, Link: s.link(nil, "subscriptions", sub.Name)},
 		}
-		if c.Overtime { // the events have used their attempts, which has taken long enough
+		if c.Overtime { // the events have failed for long enough
 			p.Early = false
 			p.Since = c.Since
 			p.Count = max(h.Waiting, h.Retrying)

@@ -67,7 +67,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. Give it more processes or a higher Concurrency.'
+          summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. `jetmesh doctor` says what can help.'
           runbook_url: docs/operating/runbook.md#subscription-lag
 
       # Standbys export this age too, so it also fires while the active relay is from before 0.3 and knows no topics.

@@ -48,7 +48,7 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 	switch q := d.FairQueue; {
 	case q != nil && q.Overflows:
 		return ok("%d events wait for their tenant's turn, which is the limit: further events wait in plain order", q.Events).fact("events", q.Events).
-			level(Warning, "run more processes, or skip the flood: `jetmesh subs show %s` lists the tenants", s.Name), true
+			level(Warning, "%s; or skip the flood: `jetmesh subs show %s` lists the tenants", facts.BacklogRemedy(d, "run more processes"), s.Name), true
 	case hooked && d.FairBy != "":
 		return ok("webhook endpoints listen to its events and must not wait for it, so it gets a flood in plain order").
 			level(Warning, "publish the events, and let the endpoints take them through the subscriber %s", endpoints.TopicsConsumer), true

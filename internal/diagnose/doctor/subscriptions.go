@@ -156,7 +156,7 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 		}
 	}
 	if d.Backlog() > e.Lag && f.Level == OK {
-		f = f.level(Warning, "run more processes, raise Concurrency, or find out why the handler is slow")
+		f = f.level(Warning, "%s", e.health.BacklogRemedy(d, "run more processes, raise Concurrency, or find out why the handler is slow"))
 		if e.health.WaitsForConnections(s.Name) {
 			f.Advice = subhealth.PoolRemedy
 		}

@@ -224,10 +224,10 @@ func (s *subject) retries() {
 		c.Evidence += "; later events of the same aggregate wait"
 		c.Remedy = fmt.Sprintf("fix or skip the failing events that `jetmesh subs show %s` lists", s.sub.Name)
 	}
-	if o := s.failures.Overtime; o.Events > 0 { // without RetryFor, exhausted events would now call for a person
+	if since := s.failingSince(); !since.IsZero() {
 		c.Level = Attention
-		c.Since = o.Since
-		c.Evidence = fmt.Sprintf("has been failing for %s, and %s", minutes(s.Now.Sub(o.Since)), c.Evidence)
+		c.Since = since
+		c.Evidence = fmt.Sprintf("has been failing for %s, and %s", minutes(s.Now.Sub(since)), c.Evidence)
 		c.Remedy = "fix the cause that `jetmesh overview` shows; the events are retried until RetryFor ends, and need no replay. " +
 			"If the cause is gone, this ends with their next retries"
 		c.Overtime = true
@@ -315,7 +315,7 @@ func (s *subject) backlog() {
 	c := Condition{
 		State: Behind, Level: attentionIf(waited >= stuckAfter), Since: since,
 		Evidence: fmt.Sprintf("is behind: %s waiting, the oldest for %s", quantity.Of(s.waiting, "event"), minutes(waited)),
-		Remedy:   "find out why the handler is slow, raise its Concurrency or Limit, or run more processes",
+		Remedy:   s.BacklogRemedy(s.sub.Durable, "find out why the handler is slow, raise its Concurrency or Limit, or run more processes"),
 	}
 	if id, isEndpoint := endpoints.IDOf(s.sub.Name); isEndpoint {
 		c.Remedy = fmt.Sprintf("`jetmesh webhooks deliveries %s` shows whether requests fail or are slow; if they are slow, raise its concurrency or rate", id)

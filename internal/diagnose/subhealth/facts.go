@@ -39,9 +39,11 @@ type Facts struct {
 	servedSince    map[string]time.Time         // the start of its oldest running process
 	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
 	poolHolders    map[string]string            // who holds the connections for which its events wait, in one process
-	postponed      map[string]roster.Postponed  // of ordered subscriptions
-	hasDefaults    map[string]bool              // all its running processes have mesh.Defaults; absent if none runs
-	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
+	limitUse       map[string]limitUse
+	workedAt       map[string]workedAt
+	postponed      map[string]roster.Postponed // of ordered subscriptions
+	hasDefaults    map[string]bool             // all its running processes have mesh.Defaults; absent if none runs
+	crashes        map[string][]time.Time      // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
 	webhooksPull   bool                            // a process pulls for some endpoint or router
@@ -77,6 +79,8 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.servedSince = map[string]time.Time{}
 	f.surplusSince = map[string]time.Time{}
 	f.poolHolders = map[string]string{}
+	f.limitUse = map[string]limitUse{}
+	f.workedAt = map[string]workedAt{}
 	f.postponed = roster.PostponedInOrder(processes, f.Now)
 	f.hasDefaults = map[string]bool{}
 	f.crashes = map[string][]time.Time{}
@@ -87,8 +91,10 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 		silent := f.Now.Sub(p.SeenAt)
 		for _, sub := range p.Subscriptions {
 			f.Running[sub.Name] = f.Running[sub.Name] || silent <= roster.GoneAfter
+			f.noteWorkedAt(&sub, silent <= roster.GoneAfter)
 			if silent <= roster.GoneAfter {
 				f.handlers[sub.Name] += sub.Concurrency
+				f.noteLimitUse(&sub)
 				if len(sub.ConnectionHolders) > 0 {
 					f.poolHolders[sub.Name] = sub.ConnectionHolders.String()
 				}

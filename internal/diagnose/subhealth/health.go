@@ -32,7 +32,7 @@ type Condition struct {
 
 	Outage    bool           `json:"-"` // events wait, and none can be handled
 	Unhandled bool           `json:"-"` // events wait for a handler of their type
-	Overtime  bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
+	Overtime  bool           `json:"-"` // events have failed for so long that a person is needed, although RetryFor keeps them going
 	InTime    bool           `json:"-"` // runs are long, but within their Timeout, so `doctor --strict` passes
 	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
 	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed

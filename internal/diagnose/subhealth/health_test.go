@@ -32,7 +32,7 @@ type scene struct {
 func newScene(name string, queued bool) *scene {
 	s := &scene{
 		Facts:   Facts{Now: now, Failures: map[string]Failures{}, Emptying: map[string]bool{}},
-		sub:     mesh.SubscriptionState{Name: name, Kind: mesh.KindOwner, Consumers: []string{"mail"}, Durable: &mesh.Durable{Name: name, Created: now, AckedAt: now}},
+		sub:     mesh.SubscriptionState{Name: name, Kind: mesh.KindOwner, Consumers: []string{"mail"}, Durable: &mesh.Durable{Name: name, Subscription: name, Created: now, AckedAt: now}},
 		process: roster.Process{Instance: "shop-7", SeenAt: now, Subscriptions: []roster.SubscriptionInfo{{Name: name}}},
 	}
 	if queued {

@@ -180,6 +180,9 @@ func (d *delivery) finishRun() {
 func (d *delivery) meterRun() {
 	took := time.Since(d.startedAt)
 	d.r.load.noteRun(took, d.failure == nil)
+	if d.failure == nil || isPlanned(d.failure) {
+		d.r.noteWorking()
+	}
 	if rm := d.r.meters.route(&d.event); rm.duration != nil {
 		rm.duration.Observe(took.Seconds())
 	}

@@ -21,6 +21,8 @@ const (
 type loadMeter struct {
 	runs, runTime, handled, handledTime atomic.Int64
 
+	workedAt atomic.Int64 // [roster.Load.WorkedAt] in Unix nanoseconds; 0 if it is not reported
+
 	mu      sync.Mutex
 	samples []loadSample // the oldest first
 }
@@ -40,6 +42,13 @@ func (m *loadMeter) noteRun(took time.Duration, succeeded bool) {
 	}
 }
 
+// noteWorking records that the handlers have shown no sign of an outage until now.
+func (r *runner) noteWorking() {
+	if r.bus.Defaults.AlertEarly {
+		r.load.workedAt.Store(r.bus.Now().UnixNano())
+	}
+}
+
 // meanRunTime is that of all successes so far, or 0. Runs that hung until they were ended must not make a hang look usual.
 func (m *loadMeter) meanRunTime() time.Duration {
 	return time.Duration(m.handledTime.Load() / max(m.handled.Load(), 1))
@@ -56,6 +65,9 @@ func (m *loadMeter) read(slots int) *roster.Load {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	load := &roster.Load{Slots: slots}
+	if at := m.workedAt.Load(); at != 0 {
+		load.WorkedAt = time.Unix(0, at).UTC()
+	}
 	if len(m.samples) < 2 {
 		return load
 	}
@@ -114,7 +126,9 @@ func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 	for i := range now {
 		was, is := &stored[i], &now[i]
 		waits := len(was.ConnectionHolders)+len(is.ConnectionHolders) > 0
-		if waits || is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
+		// The first success after a pause may end an outage, or prevent its alert.
+		worksAgain := is.Load != nil && was.Load != nil && is.Load.WorkedAt.Sub(was.Load.WorkedAt) > roster.HeartbeatInterval
+		if waits || worksAgain || is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
 			return true
 		}
 	}

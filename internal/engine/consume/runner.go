@@ -89,6 +89,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.rebind = make(chan error, 1)
 	r.outdated = make(chan struct{}, 1)
 	r.began = time.Now()
+	r.noteWorking()
 	r.meters = pool.meters.forSubscription(sub)
 	r.postponements.Interval = time.Minute
 	r.lateSuccesses.Interval = time.Minute

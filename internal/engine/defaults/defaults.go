@@ -31,6 +31,7 @@ type Values struct {
 
 	AwaitRepair    bool // ordered subscribers and flows wait after their database has lost work
 	ExhaustClashes bool // an event is exhausted, not dropped, if a lost event has had its key
+	AlertEarly     bool // two minutes of failures without a success need a person
 }
 
 // Newest is the release whose defaults the guide recommends.
@@ -57,6 +58,7 @@ func of08() Values {
 	v := of07()
 	v.AwaitRepair = true
 	v.ExhaustClashes = true
+	v.AlertEarly = true
 	return v
 }
 

@@ -11,10 +11,23 @@ import (
 type Overtime struct {
 	Events int
 	Since  time.Time // the first failure of the oldest
+	// Approaching has the first failure of each event that has attempts left, but has failed outageFailures times.
+	Approaching []time.Time
+}
+
+// outageFailures is how often an event must fail before it can be the sign of an outage.
+const outageFailures = 5
+
+func approachesOvertime(r *meshtype.Record) bool {
+	retrying := r.Status == meshtype.RecordFailed && !r.Exhausted && !r.FailingSince.IsZero()
+	return retrying && r.RetryCount-r.RetriesBefore >= outageFailures && !ledger.InOvertime(r)
 }
 
 // Add counts a record, if its event is one of them.
 func (o *Overtime) Add(r *meshtype.Record) {
+	if approachesOvertime(r) {
+		o.Approaching = append(o.Approaching, r.FailingSince)
+	}
 	if !ledger.InOvertime(r) {
 		return
 	}
@@ -30,7 +43,7 @@ func (v *View) Overtime() map[string]Overtime {
 	defer v.mu.Unlock()
 	all := map[string]Overtime{}
 	for _, r := range v.mirror.Data().records {
-		if ledger.InOvertime(&r.Record) {
+		if ledger.InOvertime(&r.Record) || approachesOvertime(&r.Record) {
 			o := all[r.Subscription]
 			o.Add(&r.Record)
 			all[r.Subscription] = o

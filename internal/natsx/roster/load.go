@@ -10,6 +10,10 @@ type Load struct {
 	Runs      int           `json:"runs,omitempty"`      // that have ended within the last minute
 	RunTime   time.Duration `json:"runTime,omitempty"`   // their mean
 	PerMinute int           `json:"perMinute,omitempty"` // events handled
+
+	// WorkedAt is when a handler last succeeded or postponed its event, or else when the subscription began to run. Only a
+	// process with the defaults of 0.8 reports it.
+	WorkedAt time.Time `json:"workedAt,omitzero"`
 }
 
 // IsHigh reports whether at least half of the slots are busy. The process then reports more often.

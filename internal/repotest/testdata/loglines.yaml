@@ -62,7 +62,7 @@
   note: "The event is too large for NATS, or cannot be encoded. Raise `max_payload` and replay the event, or skip the event."
 - lines:
     - "a subscription lags: further events of its consumers wait in the outbox until it has caught up"
-  note: "The subscriber is more than `--max-lag` behind, or has used [its part of the stream](docs/operating/runbook.md#a-full-stream). Start more processes, or raise `Concurrency`."
+  note: "The subscriber is more than `--max-lag` behind, or has used [its part of the stream](docs/operating/runbook.md#a-full-stream). `jetmesh doctor` says what can help."
 - lines:
     - "too many failed events to purge dead letters and the inbox: replay or skip the events"
   note: "See [Failed events](docs/operating/runbook.md#failed-events)."
