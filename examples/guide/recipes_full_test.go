@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -158,6 +159,28 @@ func TestLedgerIsExactWhenCancellationsRaceWithTheChildren(t *testing.T) {
 	m.wantLedger(fmt.Sprint(kept, kept, kept), fmt.Sprint(3*kept))
 	m.want(`select count(*) from mesh.outbox where retry_count > 0`, "0") // as after a deadlock
 	m.want(`select count(*) from jobs where remaining <> 0`, "0")
+}
+
+func TestLedgerIsExactWhenEachEventRunsAgainAfterItsCommit(t *testing.T) {
+	m := newMarket(t)
+	var committed sync.Map
+	m.Use(func(ctx context.Context, d mesh.Delivery[[]byte], next func(context.Context) error) error {
+		if err := next(ctx); err != nil {
+			return err
+		}
+		if _, again := committed.LoadOrStore(d.ID, true); !again {
+			return errors.New("died before the ack")
+		}
+		return nil
+	})
+	m.Handle(Sellers(m.box)...)
+	m.order("O-1", 100, "ada", "bob", "nobody")
+	m.order("O-2", 60_000, "ada", "cy") // its payment is refused
+	m.Advance(sellerTime)
+	m.Settle()
+	m.wantParent("O-1", flow.Done)
+	m.wantParent("O-2", flow.Undone)
+	m.wantLedger("100 100 0", "200")
 }
 
 func TestBulkWorkAnswersWhenItsLastItemHasEnded(t *testing.T) {
