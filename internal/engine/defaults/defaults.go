@@ -31,7 +31,7 @@ type Values struct {
 
 	AwaitRepair    bool // ordered subscribers and flows wait after their database has lost work
 	ExhaustClashes bool // an event is exhausted, not dropped, if a lost event has had its key
-
+	AlertEarly     bool // two minutes of failures without a success need a person
 	RestartRetries bool // a handler's postponement restarts RetryFor and the attempts
 }
 
@@ -42,7 +42,7 @@ var releases = map[string]Values{"0.7": of07(), "0.8": of08()}
 
 func of07() Values {
 	return Values{
-		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys
+		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which a flow waits for an undo
 		Timeout:       30 * time.Second,
 		AwaitHandler:  10 * time.Minute,
 		ClaimTimeout:  time.Minute,
@@ -59,6 +59,7 @@ func of08() Values {
 	v := of07()
 	v.AwaitRepair = true
 	v.ExhaustClashes = true
+	v.AlertEarly = true
 	v.RestartRetries = true
 	return v
 }
