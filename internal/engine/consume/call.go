@@ -180,7 +180,7 @@ func (d *delivery) finishRun() {
 func (d *delivery) meterRun() {
 	took := time.Since(d.startedAt)
 	d.r.load.noteRun(took, d.failure == nil)
-	if d.failure == nil || isPlanned(d.failure) {
+	if d.failure == nil || isPostponed(d.failure) {
 		d.r.noteWorking()
 	}
 	if rm := d.r.meters.route(&d.event); rm.duration != nil {
