@@ -221,6 +221,24 @@ paths:
         '404': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/failure-groups/skips:
+    get:
+      operationId: listSkips
+      tags: [jobs]
+      summary: "Which jobs have skipped the events of a group"
+      x-permission: outbox:job:view
+      x-own: true
+      parameters:
+        - {$ref: '#/components/parameters/SkippedGroup'}
+        - {$ref: '#/components/parameters/ErrorText'}
+      responses:
+        '200':
+          description: "The jobs, newest first"
+          content: {application/json: {schema: {$ref: '#/components/schemas/SkipList'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/failure-groups/export:
     get:
       operationId: exportFailureGroups
@@ -2151,6 +2169,26 @@ paths:
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
         '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/jobs/{id}/events:
+    get:
+      operationId: listJobEvents
+      tags: [jobs]
+      summary: "The events that a job has skipped, oldest first; ask the job's outbox"
+      x-permission: outbox:job:view
+      x-own: true
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/JobEventPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/jobs/{id}/cancel:
     post:
       operationId: cancelJob
@@ -2920,6 +2958,7 @@ components:
     AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     Exhausted: {name: exhausted, in: query, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     SampleId: {name: sampleId, in: query, required: true, description: of the group, schema: {type: string, minLength: 1, maxLength: 64}}
+    SkippedGroup: {name: fingerprint, in: query, required: true, description: of a group of skipped events in this outbox, schema: {type: string, pattern: '^[0-9a-f]{16}$'}}
     SubscriptionOfGroup: {name: subscription, in: query, description: 'of the group, if it has one', schema: {type: string, maxLength: 128}}
     Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
@@ -3016,6 +3055,8 @@ components:
       properties:
         eventId: {type: string}
         eventType: {type: string}
+        aggregateType: {type: string}
+        aggregateId: {type: string, description: 'absent if the process is from before 0.8'}
         subscription: {type: string}
         instance: {type: string, description: the process}
         since: {type: string, format: date-time}
@@ -3040,6 +3081,15 @@ components:
             stopped: the handler returned an error; failed: likewise, but the attempt counts; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already;
             unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
         text: {type: string, description: in a sentence or two}
+        ifDead: {$ref: '#/components/schemas/Redelivery', x-go-type-skip-optional-pointer: false}
+    Redelivery:
+      type: object
+      description: 'What becomes of the event if its process has died. Only a retry with the code unanswered has it'
+      required: [withinSeconds]
+      properties:
+        withinSeconds: {type: integer, description: 'from now until NATS delivers the event again, at the latest; 0 if that is due'}
+        noProcess: {type: boolean, description: 'no other process runs the subscription, so the event waits for one'}
+        ordered: {type: boolean, description: 'the subscription is ordered, so a skip would let later events overtake this one'}
     FailureOrigin:
       type: object
       properties:
@@ -3435,11 +3485,12 @@ components:
     EventReplayBatch:
       type: object
       additionalProperties: false
-      description: One of ids, filter and preview
+      description: One of ids, filter, job and preview
       not: {required: [ids, filter]}
       properties:
         ids: {type: array, minItems: 1, maxItems: 10000, items: {type: string, minLength: 1, maxLength: 128}}
         filter: {$ref: '#/components/schemas/EventFilter', x-go-type-skip-optional-pointer: false}
+        job: {type: string, minLength: 1, maxLength: 64, description: 'of a finished job of this outbox that has skipped events: exactly these events. One that somebody has acted on since is refused'}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun of the same kind: the job takes just the set that it has shown'}
         dryRun: {type: boolean, default: false}
         leaveOutOvertaken: {type: boolean, default: false, description: 'leave out the events that are overtaken now; see the field overtaken of a preview'}
@@ -3637,6 +3688,8 @@ components:
       properties:
         id: {type: string}
         name: {type: string, description: of what is executed}
+        workId: {type: string, description: 'the Work.ID that it was started with'}
+        aggregateId: {type: string, description: 'without a workId: the aggregate of its trace''s events, if they all have the same, and the token may view events'}
         outcome: {$ref: '#/components/schemas/SagaOutcome'}
         traceId: {type: string}
         cause: {type: string, description: what failed at first}
@@ -3961,6 +4014,36 @@ components:
         status: {type: string, description: of the failure record or the command}
         exhausted: {type: boolean}
         errorMessage: {type: string}
+    JobEventPage:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/JobEvent'}}
+        nextCursor: {type: string}
+        warning: {type: string, description: 'some of the job''s events are not known any more. Show it'}
+    JobEvent:
+      type: object
+      description: 'The fields after id are the present state: absent if the event was purged, or the token may not view it.'
+      required: [id]
+      properties:
+        id: {type: string}
+        consumer: {type: string}
+        eventType: {type: string}
+        aggregateType: {type: string}
+        aggregateId: {type: string}
+        state: {$ref: '#/components/schemas/EventState'}
+    SkipList:
+      type: object
+      required: [items, others]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Skip'}}
+        others: {type: integer, description: 'events of the group that were skipped singly, or by a job that has expired or ran before 0.8'}
+    Skip:
+      type: object
+      required: [job, events]
+      properties:
+        job: {$ref: '#/components/schemas/Job'}
+        events: {type: integer, description: 'of the group; the job may have skipped others too'}
     FailedAgainPage:
       type: object
       required: [items]
@@ -4088,6 +4171,7 @@ components:
         evidence: {type: string, description: 'follows the name of the subscription, as in "is behind: 398 events waiting"'}
         remedy: {type: string}
         since: {type: string, format: date-time}
+        cause: {type: string, description: 'tells apart the conditions of one state: long-runs or timeouts of stalled, no-handler or overtime of retrying and blocked. More may be added'}
         planned: {type: boolean, description: 'of retrying and blocked: the events are only postponed, which is no failure. A program with Defaults has no such condition'}
     HealthCounts:
       type: object

@@ -33,6 +33,16 @@ func (c *Client) ListFailedAgain(ctx context.Context, id string, p ...ListFailed
 	return get[FailedAgainPage](ctx, c, p, jobsPath, id, "failed-again")
 }
 
+// ListJobEvents returns a page of the events that a job has skipped. Ask the job's outbox.
+func (c *Client) ListJobEvents(ctx context.Context, id string, p ...ListJobEventsParams) (JobEventPage, error) {
+	return get[JobEventPage](ctx, c, p, jobsPath, id, "events")
+}
+
+// ListSkips returns the jobs that have skipped the events of a failure group.
+func (c *Client) ListSkips(ctx context.Context, p ListSkipsParams) (SkipList, error) {
+	return get[SkipList](ctx, c, []ListSkipsParams{p}, "failure-groups", "skips")
+}
+
 // CancelJob ends a job after its current step. Finished work is not undone.
 func (c *Client) CancelJob(ctx context.Context, id string, a Action, p ...CancelJobParams) (Job, error) {
 	return post[Job](ctx, c, a, p, jobsPath, id, "cancel")

@@ -1219,6 +1219,9 @@ type CancelledRun struct {
 	// Code stopped: the handler returned an error; failed: likewise, but the attempt counts; succeeded: it returned nil; running: it ignores its context; ended: the run had ended already; unanswered: the process has not read the request yet. The audit entry has the same code. More codes may be added.
 	Code string `json:"code"`
 
+	// IfDead What becomes of the event if its process has died. Only a retry with the code unanswered has it
+	IfDead *Redelivery `json:"ifDead,omitempty"`
+
 	// Run A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
 	Run RunningHandler `json:"run"`
 
@@ -2360,13 +2363,16 @@ type EventPage struct {
 	SearchedTo time.Time `json:"searchedTo,omitempty,omitzero"`
 }
 
-// EventReplayBatch One of ids, filter and preview
+// EventReplayBatch One of ids, filter, job and preview
 type EventReplayBatch struct {
 	DryRun bool `json:"dryRun,omitempty,omitzero"`
 
 	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted, planned or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
+
+	// Job of a finished job of this outbox that has skipped events: exactly these events. One that somebody has acted on since is refused
+	Job string `json:"job,omitempty,omitzero"`
 
 	// LeaveOutOvertaken leave out the events that are overtaken now; see the field overtaken of a preview
 	LeaveOutOvertaken bool `json:"leaveOutOvertaken,omitempty,omitzero"`
@@ -2743,6 +2749,9 @@ type Freshness struct {
 
 // HealthCondition one thing that is wrong with a subscription
 type HealthCondition struct {
+	// Cause tells apart the conditions of one state: long-runs or timeouts of stalled, no-handler or overtime of retrying and blocked. More may be added
+	Cause string `json:"cause,omitempty,omitzero"`
+
 	// Evidence follows the name of the subscription, as in "is behind: 398 events waiting"
 	Evidence string `json:"evidence"`
 
@@ -2851,6 +2860,27 @@ type JobResult string
 
 // JobState succeeded only means that the job ran to its end: see result
 type JobState string
+
+// JobEvent The fields after id are the present state: absent if the event was purged, or the token may not view it.
+type JobEvent struct {
+	AggregateId   string `json:"aggregateId,omitempty,omitzero"`
+	AggregateType string `json:"aggregateType,omitempty,omitzero"`
+	Consumer      string `json:"consumer,omitempty,omitzero"`
+	EventType     string `json:"eventType,omitempty,omitzero"`
+	Id            string `json:"id"`
+
+	// State The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	State EventState `json:"state,omitempty,omitzero"`
+}
+
+// JobEventPage defines model for JobEventPage.
+type JobEventPage struct {
+	Items      []JobEvent `json:"items"`
+	NextCursor string     `json:"nextCursor,omitempty,omitzero"`
+
+	// Warning some of the job's events are not known any more. Show it
+	Warning string `json:"warning,omitempty,omitzero"`
+}
 
 // JobPage defines model for JobPage.
 type JobPage struct {
@@ -3468,6 +3498,18 @@ type RecurringEventPage struct {
 	NextCursor string `json:"nextCursor,omitempty,omitzero"`
 }
 
+// Redelivery What becomes of the event if its process has died. Only a retry with the code unanswered has it
+type Redelivery struct {
+	// NoProcess no other process runs the subscription, so the event waits for one
+	NoProcess bool `json:"noProcess,omitempty,omitzero"`
+
+	// Ordered the subscription is ordered, so a skip would let later events overtake this one
+	Ordered bool `json:"ordered,omitempty,omitzero"`
+
+	// WithinSeconds from now until NATS delivers the event again, at the latest; 0 if that is due
+	WithinSeconds int `json:"withinSeconds"`
+}
+
 // Refusal defines model for Refusal.
 type Refusal struct {
 	Code   string `json:"code"`
@@ -3531,7 +3573,10 @@ type RetiredOutbox struct {
 
 // RunningHandler A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
 type RunningHandler struct {
-	Attempt int `json:"attempt"`
+	// AggregateId absent if the process is from before 0.8
+	AggregateId   string `json:"aggregateId,omitempty,omitzero"`
+	AggregateType string `json:"aggregateType,omitempty,omitzero"`
+	Attempt       int    `json:"attempt"`
 
 	// CanCancel false for batches, webhooks and processes before 0.7
 	CanCancel bool   `json:"canCancel,omitempty,omitzero"`
@@ -3552,6 +3597,9 @@ type RunningHandler struct {
 
 // Saga defines model for Saga.
 type Saga struct {
+	// AggregateId without a workId: the aggregate of its trace's events, if they all have the same, and the token may view events
+	AggregateId string `json:"aggregateId,omitempty,omitzero"`
+
 	// Attempts passes of relays since it began or was replayed
 	Attempts int `json:"attempts"`
 
@@ -3579,10 +3627,16 @@ type Saga struct {
 	// UndoError of a dead saga: the last error of the step that could not be undone
 	UndoError string    `json:"undoError,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
+
+	// WorkId the Work.ID that it was started with
+	WorkId string `json:"workId,omitempty,omitzero"`
 }
 
 // SagaDetail defines model for SagaDetail.
 type SagaDetail struct {
+	// AggregateId without a workId: the aggregate of its trace's events, if they all have the same, and the token may view events
+	AggregateId string `json:"aggregateId,omitempty,omitzero"`
+
 	// Attempts passes of relays since it began or was replayed
 	Attempts int `json:"attempts"`
 
@@ -3620,6 +3674,9 @@ type SagaDetail struct {
 
 	// Withheld the permission without which cause and errors are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`
+
+	// WorkId the Work.ID that it was started with
+	WorkId string `json:"workId,omitempty,omitzero"`
 }
 
 // SagaOutcome defines model for SagaOutcome.
@@ -3764,6 +3821,21 @@ type ServiceSubscription struct {
 
 	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States *EventCounts `json:"states,omitempty"`
+}
+
+// Skip defines model for Skip.
+type Skip struct {
+	// Events of the group; the job may have skipped others too
+	Events int `json:"events"`
+	Job    Job `json:"job"`
+}
+
+// SkipList defines model for SkipList.
+type SkipList struct {
+	Items []Skip `json:"items"`
+
+	// Others events of the group that were skipped singly, or by a job that has expired or ran before 0.8
+	Others int `json:"others"`
 }
 
 // StateCount defines model for StateCount.
@@ -4923,6 +4995,9 @@ type ScheduledId = string
 // Seq defines model for Seq.
 type Seq = int64
 
+// SkippedGroup defines model for SkippedGroup.
+type SkippedGroup = string
+
 // SortOfEvents defines model for SortOfEvents.
 type SortOfEvents string
 
@@ -5562,6 +5637,15 @@ type GetFailureOriginParams struct {
 	Subscription SubscriptionOfGroup `form:"subscription,omitempty" json:"subscription,omitempty,omitzero"`
 }
 
+// ListSkipsParams defines parameters for ListSkips.
+type ListSkipsParams struct {
+	// Fingerprint of a group of skipped events in this outbox
+	Fingerprint SkippedGroup `form:"fingerprint" json:"fingerprint"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+}
+
 // ListFlowsParams defines parameters for ListFlows.
 type ListFlowsParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -5627,6 +5711,14 @@ type ListJobsParams struct {
 type CancelJobParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// ListJobEventsParams defines parameters for ListJobEvents.
+type ListJobEventsParams struct {
+	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor Cursor `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
 }
 
 // ListFailedAgainParams defines parameters for ListFailedAgain.

@@ -24,6 +24,7 @@ type Batch[Filter any] struct {
 	Seqs                            []int64 // selects dead letters, which have sequence numbers instead of ids
 	Filter                          *Filter
 	Preview                         string
+	Job                             string // selects the events that this job has skipped
 	DryRun, ResetRetries            bool
 	LeaveOutOvertaken               bool
 	RequestCopies                   bool
@@ -40,6 +41,9 @@ type (
 
 // ReplayEvents previews or starts a job that replays events.
 func (s *Handlers) ReplayEvents(ctx context.Context, r EventBatch) (handler.Out, error) {
+	if r.Body.Job != "" {
+		return s.replaySkipped(ctx, r.Body)
+	}
 	return s.bulkEvents(ctx, client.ReplayEvents, r.Body)
 }
 

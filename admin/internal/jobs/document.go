@@ -128,6 +128,7 @@ type Chunk struct {
 	Ended   bool           `json:"ended,omitempty"`
 	Done    int            `json:"done,omitempty"` // targets that were processed and removed from Targets; a cancelled job may not reach all
 	Refused []refusalGroup `json:"refused,omitempty"`
+	Skipped []byte         `json:"skipped,omitempty"` // the events that a job has skipped; see [Chunk.noteSkipped]
 }
 
 // A Target is an event, dead letter or command that a job acts on, with its state at the time of selection.

@@ -212,7 +212,7 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 	if err := w.retryUntilDone(ctx, "read a chunk", read); err != nil || chunk.Ended {
 		return chunk, err
 	}
-	ended := Chunk{Ended: true, Done: chunk.Done, Refused: chunk.Refused}
+	ended := Chunk{Ended: true, Done: chunk.Done, Refused: chunk.Refused, Skipped: chunk.Skipped}
 	step := ChunkSize
 	if w.limiter != nil {
 		step = min(step, w.limiter.Burst())
@@ -246,8 +246,13 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 			todo = append(left, todo...)
 		}
 	}
+	ttl := unfinishedTTL
+	if w.doc.SkipsEvents() {
+		ended.noteSkipped(chunk.Targets, todo)
+		ttl = w.doc.lifeOf(&ended)
+	}
 	err = w.retryUntilDone(ctx, "store the result of a chunk", func() error {
-		_, err := w.Put(ctx, key, ended, revision, unfinishedTTL)
+		_, err := w.Put(ctx, key, ended, revision, ttl)
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err
 		}

@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh/event"
 	"jetmesh/outbox"
@@ -79,14 +81,38 @@ func cannotCancel(format string, args ...any) error {
 }
 
 func (s *Handlers) cancel(ctx context.Context, run roster.Run, skipped bool) (_ handler.Out, err error) {
+	asked := s.Mesh.Now()
 	result := roster.RunsOn // its Timeout has ended the context
 	if !run.PastTimeout {
 		bucket := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket())
-		if result, err = roster.Cancel(ctx, bucket, event.KeyToken(run.Instance), run, s.Mesh.Now(), min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
+		if result, err = roster.Cancel(ctx, bucket, event.KeyToken(run.Instance), run, asked, min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
 			return handler.Out{}, err
 		}
 	}
-	return handler.Out{Body: client.CancelledRun{Run: subview.HandlerOf(run), Code: string(result), Text: cancelText(run, result, skipped)}}, nil
+	answer := client.CancelledRun{Run: subview.HandlerOf(run), Code: string(result), Text: cancelText(run, result, skipped)}
+	if result == roster.Unanswered && !skipped {
+		answer.IfDead = s.redeliveryOf(ctx, run, asked)
+	}
+	return handler.Out{Body: answer}, nil
+}
+
+// redeliveryOf says when the event runs again if its process was dead at the time of the request. It returns nil if
+// NATS does not tell, because the request is stored by then.
+func (s *Handlers) redeliveryOf(ctx context.Context, run roster.Run, asked time.Time) *client.Redelivery {
+	sub, err := meshaccess.Engine(s.Mesh).Registry.Destination(ctx, run.Subscription)
+	if err != nil || sub.Durable == nil {
+		return nil
+	}
+	processes, err := upkeep.Processes(ctx, s.Mesh)
+	if err != nil {
+		return nil
+	}
+	now := s.Mesh.Now()
+	takesOver := func(p roster.Process) bool {
+		return p.Instance != run.Instance && !p.Stopping && now.Sub(p.SeenAt) <= roster.GoneAfter && p.Subscription(run.Subscription) != nil
+	}
+	left := max(asked.Add(sub.Durable.AckWait).Sub(now), 0)
+	return &client.Redelivery{WithinSeconds: int(math.Ceil(left.Seconds())), NoProcess: !slices.ContainsFunc(processes, takesOver), Ordered: sub.Durable.Ordered}
 }
 
 func cancelText(run roster.Run, result roster.CancelResult, skipped bool) string {

@@ -21,6 +21,7 @@ func (s *Handlers) ListSagas(ctx context.Context, r handler.In[client.ListSagasP
 	for i := range page.Items {
 		answer.Items[i] = sagaOf(&page.Items[i])
 	}
+	s.nameSagas(ctx, answer.Items)
 	return handler.Out{Body: answer}, nil
 }
 
@@ -30,7 +31,11 @@ func (s *Handlers) GetSaga(ctx context.Context, r handler.In[handler.None, handl
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{ETag: handler.ETag(d.Version()), Body: sagaDetailOf(&d)}, nil
+	detail, named := sagaDetailOf(&d), []client.Saga{{Id: d.ID}}
+	s.nameSagas(ctx, named)
+	detail.WorkId = named[0].WorkId
+	detail.AggregateId = named[0].AggregateId
+	return handler.Out{ETag: handler.ETag(d.Version()), Body: detail}, nil
 }
 
 // sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.

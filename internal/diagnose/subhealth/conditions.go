@@ -174,7 +174,7 @@ func (s *subject) timeouts() {
 	}
 	if still := s.Now.Sub(since); still >= stalledAfter {
 		s.add(Condition{
-			State: Stalled, Level: Attention, Since: since, Evidence: "runs into its Timeout, and has finished no event for " + minutes(still),
+			State: Stalled, Level: Attention, Since: since, TimedOut: true, Evidence: "runs into its Timeout, and has finished no event for " + minutes(still),
 			Remedy: s.remedyOfCause(slowRemedy + " or too short a Timeout"),
 		})
 	}

@@ -34,6 +34,7 @@ type Condition struct {
 	Unhandled bool           `json:"-"` // events wait for a handler of their type
 	Overtime  bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
 	InTime    bool           `json:"-"` // runs are long, but within their Timeout, so `doctor --strict` passes
+	TimedOut  bool           `json:"-"` // runs end by their Timeout
 	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
 	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed
 	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]

@@ -85,6 +85,6 @@ func RunningHandlers(runs []roster.Run, subscriptions ...string) []client.Runnin
 func HandlerOf(run roster.Run) client.RunningHandler {
 	return client.RunningHandler{
 		EventId: run.EventID, EventType: run.EventType, Subscription: run.Subscription, Instance: run.Instance, Since: run.Since,
-		Attempt: run.Attempt, PastTimeout: run.PastTimeout, CanCancel: run.CanCancel, Tap: run.Tap,
+		Attempt: run.Attempt, PastTimeout: run.PastTimeout, CanCancel: run.CanCancel, Tap: run.Tap, AggregateType: run.AggregateType, AggregateId: run.AggregateID,
 	}
 }

@@ -325,6 +325,7 @@ func (d *delivery) runSince(began time.Time) roster.Run {
 	return roster.Run{
 		Subscription: d.r.sub.Name, Tap: d.r.sub.Tap, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
 		Tenant: d.share.tenant.name, Fair: d.r.sub.FairBy != "", CanCancel: d.r.sub.canCancel(),
+		AggregateType: d.event.AggregateType, AggregateID: d.event.AggregateID,
 	}
 }
 

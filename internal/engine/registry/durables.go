@@ -58,6 +58,7 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
 		HoldOnFailure: Holds(cfg), FairBy: FairBy(cfg),
 	}
+	d.AckWait = info.Config.AckWait
 	d.AtAckLimit = info.Config.MaxAckPending > 0 && info.NumAckPending >= info.Config.MaxAckPending
 	if last := info.AckFloor.Last; last != nil {
 		d.AckedAt = *last

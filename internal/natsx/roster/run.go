@@ -29,6 +29,10 @@ type Run struct {
 	Tenant       string    `json:"tenant,omitempty"`      // with Fair; empty for an event without the header
 	CanCancel    bool      `json:"canCancel,omitempty"`   // false before 0.7, and for batches and webhooks
 
+	// These are empty before 0.8.
+	AggregateType string `json:"aggregateType,omitempty"`
+	AggregateID   string `json:"aggregateId,omitempty"`
+
 	Instance string `json:"-"` // set by [Runs]
 }
 
