@@ -364,6 +364,7 @@ func (c *adminCall) waitForJob(id string, others ...string) error {
 }
 
 func (c *adminCall) printJobRefusals(job *operate.JobReport) error {
+	c.hintAtTakingBack(&job.Job)
 	if job.FailedAgainTotal > 0 {
 		c.printHint("jetmesh jobs failed %s lists those that failed again.", job.Id)
 	}

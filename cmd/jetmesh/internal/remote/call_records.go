@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -58,7 +59,7 @@ type action struct {
 	do          func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error)
 	describe    func(t *operate.Table, answer any) string // formats the result for the output of t; if nil, the record's status is printed
 	confirm     func(c *adminCall, id string) error       // may be nil
-	warn        func(answer any) string                   // returns a line for stderr, or ""; may be nil
+	warn        func(answer any) string                   // returns lines for stderr, or ""; may be nil
 }
 
 // describeRecord describes the state of an event or a command.
@@ -132,9 +133,12 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 			if a.describe != nil {
 				text = a.describe(c.table(), answer.Value)
 			}
-			_, err = fmt.Fprintf(c.out, "%s %s %s\n", c.nounOf(k, answer.Value), operate.Printable(name), operate.Printable(text))
+			line := fmt.Sprintf("%s %s %s", c.nounOf(k, answer.Value), operate.Printable(name), operate.Printable(text))
+			_, err = fmt.Fprintln(c.out, operate.Wrap(line, 2, operate.Width(c.out)))
 			if a.warn != nil && a.warn(answer.Value) != "" {
-				c.printHint("%s", operate.Printable(a.warn(answer.Value)))
+				for line := range strings.SplitSeq(a.warn(answer.Value), "\n") {
+					c.printHint("%s", operate.Printable(line))
+				}
 			}
 			return err
 		})

@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,8 @@ func newEventsCancel(s *settings.Settings) *cobra.Command {
 		describe: func(_ *operate.Table, answer any) string {
 			cancelled := answer.(client.CancelledRun)
 			return "in " + cancelled.Run.Subscription + ": " + cancelled.Text
-		}})
+		},
+		warn: warnOfDeadProcess})
 	cmd.Long = `Cancel a running handler, and retry or skip its event. jetmesh subs show lists the running handlers.
 
 This ends the handler's context, and waits up to ten seconds for the handler to return. If it still returns nil, its event is handled. But a transactional handler can no longer commit. A call that the handler has made may have taken effect.`
@@ -43,4 +45,27 @@ This ends the handler's context, and waits up to ten seconds for the handler to 
 		return nil
 	}
 	return cmd
+}
+
+// warnOfDeadProcess says what becomes of an event whose process has not answered, and how to run it sooner.
+func warnOfDeadProcess(answer any) string {
+	cancelled := answer.(client.CancelledRun)
+	next, run := cancelled.IfDead, cancelled.Run
+	if next == nil {
+		return ""
+	}
+	when := "now"
+	if next.WithinSeconds > 0 {
+		when = "within " + roughSpan(float64(next.WithinSeconds))
+	}
+	text := "If that process has died, NATS delivers the event again " + when + "."
+	switch {
+	case next.NoProcess:
+		return text + "\nBut no other process runs " + run.Subscription + ", so the event waits until you start one."
+	case next.Ordered:
+		return text + "\nAnother process takes over, and keeps the order. A skip and a replay would break it."
+	case run.Tap || next.WithinSeconds == 0:
+		return text
+	}
+	return text + fmt.Sprintf(" To run it now:\n  jetmesh events skip %s &&\n  jetmesh events replay %[1]s", run.EventId)
 }

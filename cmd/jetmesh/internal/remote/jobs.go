@@ -41,8 +41,9 @@ func newJobs(s *settings.Settings) *cobra.Command {
 		}
 		return c.waitForJob(ids[0])
 	})
-	cmd := newGroup(s, "jobs", "List, wait for, pause and cancel bulk jobs",
-		newJobsList(s), newShow(s, jobResource, "Show jobs and their refused records", get, showJob), newJobsFailed(s), newAction(s, jobResource, cancel), newAction(s, jobResource, pause), newAction(s, jobResource, resume), wait)
+	cmd := newGroup(s, "jobs", "List, wait for, pause and cancel bulk jobs, and take skips back",
+		newJobsList(s), newShow(s, jobResource, "Show jobs and their refused records", get, showJob), newJobsEvents(s), newJobsFailed(s), newJobsReplay(s),
+		newAction(s, jobResource, cancel), newAction(s, jobResource, pause), newAction(s, jobResource, resume), wait)
 	for _, c := range cmd.Commands() {
 		if c.Name() != "ls" {
 			c.ValidArgsFunction = completeJobs(s)

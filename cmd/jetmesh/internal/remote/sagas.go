@@ -68,11 +68,12 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 				return c.ListSagas(ctx, client.ListSagasParams{Limit: p.limit, Cursor: p.cursor, Outcome: outcomeOf(outcome), Name: name, TraceId: traceID,
 					CreatedFrom: since.Time, CreatedTo: until.Time})
 			},
-			header: []string{"ID", "OUTCOME", "CREATED", "NAME", "STEPS", "PASSES", "DUE", "CAUSE", "OWNER"},
+			header: []string{"ID", "OUTCOME", "CREATED", "NAME", "STEPS", "PASSES", "DUE", "CAUSE", "OWNER", "FOR"},
 			piped:  []string{"ID", "NAME", "OUTCOME", "STEPS", "PASSES", "OWNER", "DUE", "CAUSE", "CREATED"},
-			shown:  []operate.Column{idColumn, operate.Cut("OUTCOME", 20), operate.Cut("NAME", 16), operate.Whole("STEPS").Optional(2), operate.Cut("CAUSE", 16).Optional(1), ageColumn},
+			shown: []operate.Column{idColumn, operate.Cut("OUTCOME", 20), operate.Cut("NAME", 16), operate.Cut("FOR", 9).Optional(2), operate.Whole("STEPS").Optional(3),
+				operate.Cut("CAUSE", 16).Optional(1), ageColumn},
 			row: func(e client.Saga) []any {
-				return []any{e.Id, sagaCell(e.Outcome), e.CreatedAt, e.Name, e.StepCount, e.Attempts, e.DueAt, operate.Clip(e.Cause, 60), e.Owner}
+				return []any{e.Id, sagaCell(e.Outcome), e.CreatedAt, e.Name, e.StepCount, e.Attempts, e.DueAt, operate.Clip(e.Cause, 60), e.Owner, cmp.Or(e.WorkId, e.AggregateId)}
 			},
 		}.run(c, p)
 		if err == nil {

@@ -61,11 +61,18 @@ func countOf(c *client.EventCounts, name string, n int) string {
 }
 
 // statesText lists the counts of the states that have not ended well.
-func statesText(c *client.EventCounts) string {
+func statesText(c *client.EventCounts) string { return statesWithBriefRuns(c, 0) }
+
+// statesWithBriefRuns adds an estimate of the runs that no list has; see [briefRuns].
+func statesWithBriefRuns(c *client.EventCounts, brief int) string {
 	var parts []string
 	add := func(state string, n int) { parts = append(parts, countOf(c, state, n)+" "+state) }
 	add(eventstate.Waiting, c.Waiting)
-	add(eventstate.Running, c.Running)
+	if brief > 0 {
+		parts = append(parts, fmt.Sprintf("about %d running (%d too brief to list)", c.Running+brief, brief))
+	} else {
+		add(eventstate.Running, c.Running)
+	}
 	if c.Planned > 0 {
 		add(eventstate.Postponed, c.Planned)
 	}

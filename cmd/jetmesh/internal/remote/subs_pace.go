@@ -26,7 +26,7 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 		}
 		return
 	}
-	t.Field("slots", fmt.Sprintf("%d of %d busy", p.Busy, p.Slots))
+	t.Field("slots", fmt.Sprintf("%d of %d busy", min(max(p.Busy, len(sub.Running)), p.Slots), p.Slots)) // runs are reported sooner than the load
 	if p.ConnectionHolders != "" {
 		t.Field("pool", "events wait for connections, held by "+p.ConnectionHolders+" -> "+subhealth.PoolRemedy)
 	}
@@ -45,6 +45,7 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	switch {
 	case p.Trend == subview.NotFalling:
 		t.Field("backlog", "not catching up")
+	case sub.Health != nil && sub.Health.State == subhealth.Stalled: // the estimate is from before the stall
 	case p.CatchUpSeconds > 0 && p.Trend == subview.Falling:
 		t.Field("backlog", "caught up in about "+roughSpan(float64(p.CatchUpSeconds)))
 	case p.CatchUpSeconds > 0:
@@ -66,4 +67,12 @@ func roughSpan(seconds float64) string {
 		return fmt.Sprintf("%.0f minutes", seconds/60)
 	}
 	return fmt.Sprintf("%.0f hours", seconds/3600)
+}
+
+// briefRuns estimates the busy slots whose events count as waiting, because processes report only runs of a second or more.
+func briefRuns(sub *client.Subscription, n *client.EventCounts) int {
+	if sub.Pace == nil {
+		return 0
+	}
+	return max(min(sub.Pace.Busy-max(n.Running, len(sub.Running)), n.Waiting), 0)
 }

@@ -176,14 +176,15 @@ func showLongestRuns(w io.Writer, runs []client.RunningHandler, label func(strin
 		return nil
 	}
 	slices.SortStableFunc(runs, func(a, b client.RunningHandler) int { return a.Since.Compare(b.Since) })
-	t := operate.NewTable(w, "SUBSCRIBER", "FOR", "EVENT", "TYPE", "PROCESS")
-	t.Terminal(operate.Whole("SUBSCRIBER"), operate.Whole("FOR"), operate.Whole("EVENT"), operate.Cut("PROCESS", 20), operate.Cut("TYPE", 12).Optional(1))
+	t := operate.NewTable(w, "SUBSCRIBER", "FOR", "EVENT", "AGGREGATE", "TYPE", "PROCESS")
+	t.Terminal(operate.Whole("SUBSCRIBER"), operate.Whole("FOR"), operate.Whole("EVENT"), aggregateColumn.Optional(1), operate.Cut("PROCESS", 20),
+		operate.Cut("TYPE", 12).Optional(2))
 	for _, r := range runs[:min(len(runs), maxRunsShown)] {
 		since := operate.DualText{Terminal: runningFor(r)}
 		if r.PastTimeout {
 			since = operate.DualText{Terminal: runningFor(r) + ", hung", Tone: operate.Red}
 		}
-		t.Row(label(r.Subscription), since, r.EventId, r.EventType, r.Instance)
+		t.Row(label(r.Subscription), since, r.EventId, r.AggregateId, r.EventType, r.Instance)
 	}
 	_, err := io.WriteString(w, "\nHandlers that have been running longest:\n")
 	return cmp.Or(err, t.Flush())
@@ -208,11 +209,11 @@ func ShowSubscriber(t *operate.Table, w io.Writer, sub *client.Subscription, sta
 		t.Field("condition", line)
 	}
 	if n := statesOf(sub.States, sub.Counts); n != nil {
-		t.Field("events", statesText(n))
+		t.Field("events", statesWithBriefRuns(n, briefRuns(sub, n)))
 		t.Field("list them", listCommand(sub.Consumers, n))
 	}
 	for _, r := range sub.Running[:min(len(sub.Running), maxRunsShown)] {
-		t.Field("running", fmt.Sprintf("%s %s %s", r.EventType, r.EventId, runningText(r)))
+		t.Field("running", strings.TrimSpace(r.EventType+" "+aggregateName(r.AggregateType, r.AggregateId))+" "+r.EventId+" "+runningText(r))
 	}
 	if sub.Service == "" {
 		return
