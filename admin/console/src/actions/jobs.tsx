@@ -46,8 +46,8 @@ function titleOf(job: Job): string {
   return capital(`${verb} ${count(job.total, noun)}`);
 }
 
-/** How far a job is, and what of it came to nothing. */
-export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () => void; namesOutbox?: boolean }): JSX.Element {
+/** How far a job is, and what of it came to nothing. alone says that this is the job's own page. */
+export function JobView({ job, changed, namesOutbox, alone }: { job: Job; changed: () => void; namesOutbox?: boolean; alone?: boolean }): JSX.Element {
   const [, did] = deeds[job.kind];
   const running = job.state === 'running';
   const replayed = job.finishedAt ? job.replayed : job.done - job.refusedCount; // the server counts them at the end
@@ -88,6 +88,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
         {job.pending ? `; ${number(job.pending)} waiting` : null}
         {handled > 0 && `; ${count(handled, 'was already handled, and needs', 'were already handled, and need')} no replay`}
         {refused > 0 && <>; <a class="link" href={page}>{number(refused)} refused</a></>}.
+        {job.kind === 'skip-events' && job.finishedAt && replayed > 0 && !alone && <> <a class="link" href={page}>View or replay them</a>.</>}
         {namesOutbox && job.outbox && ` Outbox ${findOutbox(job.outbox)?.name ?? job.outbox}.`}
       </p>
     </div>

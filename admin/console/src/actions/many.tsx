@@ -31,9 +31,9 @@ const past = { replay: 'replayed', skip: 'skipped', discard: 'discarded', 'mark 
 
 export type ManyKind = keyof typeof kinds;
 
-/** Ids as they were selected, or all that match a filter. */
+/** Ids as they were selected, all that a job has skipped, or all that match a filter. */
 export type Choice =
-  | { ids: string[] } | { seqs: number[] }
+  | { ids: string[] } | { seqs: number[] } | { job: string }
   | { filter: Schemas['EventFilter'] | Schemas['CommandFilter'] | NonNullable<Schemas['DeadLetterBatch']['filter']> };
 
 interface Many {
@@ -43,6 +43,8 @@ interface Many {
   which?: string;
   /** What else to know before it is done. */
   note?: string | undefined;
+  /** The outbox of the records, if it need not be the chosen one. */
+  outbox?: string;
   /** It begins with all outboxes chosen. */
   everywhere?: boolean;
   /** It begins without a limit on the rate, because handlers may take the records first. */
@@ -100,7 +102,7 @@ async function awaitCopies(path: string, outbox: string, filter: Schemas['EventF
 const paces = [5, 20, 100, undefined];
 const typedFrom = 100;
 
-function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false, unpaced, check, after }: Many): JSX.Element {
+function ManyDialog({ kind, choice, which = '', note, outbox: chosen = chosenOutbox.peek(), everywhere: inAll = false, unpaced, check, after }: Many): JSX.Element {
   const { path, noun, verb } = kinds[kind];
   const replays = verb === 'replay';
   const ofAll = noun === 'dead letter' && 'filter' in choice && !sourceOf(choice);
@@ -128,13 +130,13 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
 
   useEffect(() => {
     const stop = new AbortController();
-    const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [ofAll ? '' : chosenOutbox.peek()];
+    const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [ofAll ? '' : chosen];
     const filter = noun === 'event' && !replays && 'filter' in choice ? choice.filter as Schemas['EventFilter'] : undefined;
-    const chosen = onlyFailures ? { filter: { ...filter, planned: false } } : choice;
+    const selection = onlyFailures ? { filter: { ...filter, planned: false } } : choice;
     const partOf = async (outbox: string): Promise<Part> => {
       const progress = (left: number) => setUncopied((all) => ({ ...all, [outbox]: left }));
       const copies = filter?.state?.includes('waiting') ? await awaitCopies(path, outbox, filter, stop.signal, progress) : undefined;
-      const answer = await send(outbox, { ...chosen, dryRun: true }, stop.signal) as Preview;
+      const answer = await send(outbox, { ...selection, dryRun: true }, stop.signal) as Preview;
       // If the wait left nothing out, the preview may still warn of events that were published meanwhile.
       return { outbox, preview: copies?.warning ? { ...answer, warning: copies.warning } : answer };
     };
@@ -195,7 +197,7 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
     }
   };
 
-  const home = noun === 'event' ? shownOutbox.value : findOutbox(sourceOf(choice));
+  const home = noun === 'event' ? findOutbox(chosen) ?? outboxes.value?.find((o) => o.own) : findOutbox(sourceOf(choice));
   const where = everywhere || ofAll ? ' in all outboxes' : home ? ` in the outbox ${home.name}` : '';
   const whole = `${capital(verb)} ${preview ? count(taken, noun) : `${noun}s`}`;
   return (

@@ -62,3 +62,19 @@ export function inScope(): ReturnType<typeof inOutbox> {
 export function unanswered(asked: readonly Asked[] | undefined): Asked[] {
   return asked?.filter((o) => !o.answered) ?? [];
 }
+
+/** The outbox in which to act on a record of this one, for inOutbox. */
+export function outboxOf(text: string | undefined): string {
+  return other(text) ?? chosenOutbox.value;
+}
+
+/** Finds the outbox of an event that may be anywhere in the mesh. A caller who may not look gets the chosen one. */
+export async function outboxOfEvent(id: string): Promise<string> {
+  if (!mayHaveOthers.peek()) return chosenOutbox.peek();
+  try {
+    return (await ask(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id } }, ...everywhere() }))).outbox ?? chosenOutbox.peek();
+  } catch (e) {
+    if (e instanceof Problem && e.status === 403) return chosenOutbox.peek();
+    throw e;
+  }
+}

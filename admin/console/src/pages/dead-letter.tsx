@@ -12,7 +12,7 @@ import { copy, Copy } from '../parts/copy';
 import { Head } from '../parts/head';
 import { Holds } from '../parts/held';
 import { Icon, Sign } from '../parts/icon';
-import { Payload } from '../parts/json';
+import { Headers, Payload } from '../parts/json';
 import { displayName } from '../parts/names';
 import { Failed, Loading } from '../parts/states';
 import { useSubscriptions } from '../parts/subscriptions';
@@ -55,8 +55,9 @@ function Whole({ letter: d }: { letter: Letter }): JSX.Element {
       <div class="cols cols-side">
         <div class="stack">
           <pre class="error-text" tabIndex={0}>{d.errorMessage ?? d.errorCode}</pre>
-          <Attempts letter={d} />
           <Payload of={d} />
+          <Attempts letter={d} />
+          <Headers of={d} />
         </div>
         <div class="stack">
           <div class="acts">

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 
 import { type Job, JobView, refusedOf } from '../actions/jobs';
+import { ReplaySkipButton } from '../actions/skips';
 import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
 import { Pager } from '../parts/filters';
@@ -14,6 +15,7 @@ import { second } from '../time';
 import { count, stateWord } from '../words';
 import { AuditLog, useAuditLog } from './audit';
 import { FailedAgain } from './failed-again';
+import { JobEvents } from './job-events';
 
 /** What is at work, and who did what. */
 export function Jobs({ id }: { id: string | undefined }): JSX.Element {
@@ -66,7 +68,8 @@ function OneJob({ id }: { id: string }): JSX.Element {
       <Head tab="Job" title="Job" live={live} text={<a class="link" href={link('jobs')}>All jobs</a>} />
       <Part live={live} what="this job">{(job) => (
         <>
-          <JobView job={job} changed={live.again} />
+          <JobView job={job} changed={live.again} alone />
+          {hasSkipped(job) && <div class="btns"><ReplaySkipButton job={job} after={live.again} /></div>}
           <dl class="kv">
             <dt>Started</dt><dd><At at={job.createdAt} />{job.by && ` by ${job.by}`}</dd>
             {job.outbox && <><dt>Outbox</dt><dd>{job.outbox}</dd></>}
@@ -74,11 +77,16 @@ function OneJob({ id }: { id: string }): JSX.Element {
             {job.perSecond ? <><dt>Rate</dt><dd>{job.perSecond} per second</dd></> : null}
           </dl>
           {job.failedAgainTotal ? <FailedAgain job={job.id} total={job.failedAgainTotal} /> : null}
+          {hasSkipped(job) && <JobEvents job={job} />}
           <Refusals job={job} />
         </>
       )}</Part>
     </>
   );
+}
+
+function hasSkipped(job: Job): boolean {
+  return job.kind === 'skip-events' && job.replayed > 0;
 }
 
 function Refusals({ job }: { job: Job }): JSX.Element | null {

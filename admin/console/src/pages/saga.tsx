@@ -16,6 +16,11 @@ import { count, list } from '../words';
 type Saga = Schemas['SagaDetail'];
 type Step = Schemas['SagaStep'];
 
+/** What a saga is about, such as an order. If nothing says so, the end of its id tells it from the others. */
+export function subjectOf(s: Schemas['Saga']): string {
+  return s.workId ?? s.aggregateId ?? `…${s.id.slice(-6)}`;
+}
+
 /** One saga: forward down the left, back up the right. */
 export function SagaView({ id, changed }: { id: string; changed: () => void }): JSX.Element {
   const live = useLive(`saga ${id}`, (signal) => askRecord(api.GET('/api/v1/admin/outbox/sagas/{id}', { params: { path: { id } }, signal })), { every: 2 * second });
@@ -27,7 +32,7 @@ export function SagaView({ id, changed }: { id: string; changed: () => void }): 
   const query = Object.fromEntries(place.value.query);
   return (
     <Pane
-      name={saga ? `${saga.name}, started ${clock(saga.createdAt)}` : 'Saga'} title={saga && <>{saga.name} <span class="faint">started {clock(saga.createdAt)}</span></>}
+      name={saga ? `${saga.name} ${subjectOf(saga)}, started ${clock(saga.createdAt)}` : 'Saga'} title={saga && <>{saga.name} {subjectOf(saga)} <span class="faint">started {clock(saga.createdAt)}</span></>}
       text={saga && <p class="dim">{sentence(saga)}</p>} back={{ href: link('sagas', query), word: 'Sagas' }} live={live}
     >
       <Elsewhere of="sagas" id={id} missing={!saga && live.error?.status === 404}>
@@ -41,7 +46,7 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
   const stuck = stuckOf(saga);
   const header = (key: string) => ({ 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) });
   const replay = () => act({
-    title: `Retry undoing ${saga.name}?`, button: 'Retry undo',
+    title: `Retry undoing ${saga.name} ${subjectOf(saga)}?`, button: 'Retry undo',
     text: `The undo of ${list(stuck.map((s) => s.code))} runs again, and its attempts are reset. Steps that are already undone are not affected.${saga.replayWarning ? ` ${saga.replayWarning}` : ''}`,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/sagas/{id}/replay', { params: { path: { id: saga.id }, header: header(key) }, body: reason ? { reason } : {} })),
     done: { text: `Retrying the undo of ${saga.name}` }, after,

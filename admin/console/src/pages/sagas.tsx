@@ -15,7 +15,7 @@ import { link, place, refine } from '../router';
 import { now, second, span } from '../time';
 import { sagaWord } from '../words';
 import { Kinds, StuckFlows, ToFlows } from './flows/kinds';
-import { SagaView } from './saga';
+import { SagaView, subjectOf } from './saga';
 
 type Saga = Schemas['Saga'];
 
@@ -67,7 +67,7 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
                   {items.map((s) => (
                     <a key={s.id} class="group group-plain" href={link('sagas', s.id) + (address && `?${address}`)} aria-current={s.id === chosen || undefined}>
                       <Sign shape={shapes[s.outcome]} label={sagaWord(s.outcome)} />
-                      <span class="clip"><b>{s.name}</b> <span class="dim clip">{summary(s)}</span></span>
+                      <span class="clip"><b>{s.name}</b> {subjectOf(s)} <span class="dim clip">{summary(s)}</span></span>
                       <span class="n"><span><Ago at={s.createdAt} /></span></span>
                     </a>
                   ))}

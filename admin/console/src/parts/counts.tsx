@@ -104,5 +104,14 @@ export function Failing({ counts }: { counts: Counts }): JSX.Element {
 /** Every state of a subscription's events. */
 export function CountList({ sub }: { sub: Schemas['Subscription'] }): JSX.Element {
   const c = countsOf(sub);
-  return <dl class="kv counts">{counted.map((state) => <Fragment key={state}><dt>{capital(state)}</dt><dd><Count of={c} state={state} />{state === 'waiting' && <NotCopied of={c} />}</dd></Fragment>)}</dl>;
+  const cell = (state: State) => (state === 'running' ? <Running sub={sub} /> : <><Count of={c} state={state} />{state === 'waiting' && <NotCopied of={c} />}</>);
+  return <dl class="kv counts">{counted.map((state) => <Fragment key={state}><dt>{capital(state)}</dt><dd>{cell(state)}</dd></Fragment>)}</dl>;
+}
+
+/** Processes report only runs of a second or more. Quicker ones count as waiting, and show only as busy slots. */
+function Running({ sub }: { sub: Schemas['Subscription'] }): JSX.Element {
+  const c = countsOf(sub);
+  const brief = Math.min((sub.pace?.busy ?? 0) - Math.max(c.running, sub.running?.length ?? 0), c.waiting);
+  if (brief <= 0) return <Count of={c} state="running" />;
+  return <>{c.running > 0 && <><Count of={c} state="running" />, and </>}about {number(brief)}<span class="dim">, too brief to list</span></>;
 }

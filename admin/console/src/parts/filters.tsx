@@ -150,7 +150,7 @@ export function NoMatchYet({ next }: { next: string }): JSX.Element {
 const newerOf = new Map<string, string>();
 
 /** Pages by cursor: Older and Newer, without numbers. */
-export function Pager({ next, children }: { next: string | undefined; children?: ComponentChildren }): JSX.Element {
+export function Pager({ next, oldestFirst, children }: { next: string | undefined; oldestFirst?: boolean; children?: ComponentChildren }): JSX.Element {
   const cursor = place.value.query.get('cursor');
   const older = () => {
     if (!next) return;
@@ -163,8 +163,8 @@ export function Pager({ next, children }: { next: string | undefined; children?:
     <p class="pager">
       <span>{children}</span>
       <span class="end btns">
-        {cursor && <button class="link" type="button" onClick={newer}>Newer</button>}
-        {next && <button class="link" type="button" onClick={older}>Older</button>}
+        {cursor && <button class="link" type="button" onClick={newer}>{oldestFirst ? 'Older' : 'Newer'}</button>}
+        {next && <button class="link" type="button" onClick={older}>{oldestFirst ? 'Newer' : 'Older'}</button>}
       </span>
     </p>
   );

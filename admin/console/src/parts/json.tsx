@@ -69,37 +69,39 @@ function whyNoPayload(m: Message): string {
   return m.trimmed ? 'The payload, key, headers and attempts were dropped to make room for newer commands.' : 'No payload.';
 }
 
-/** The payload and headers of a record, as far as the token may see them. */
+/** The payload of a record, as far as the token may see it. It scrolls, so that a long one leaves room for what follows. */
 export function Payload({ of }: { of: Message }): JSX.Element {
   const [raw, setRaw] = useState(false);
   const plain = useMemo(() => textOf(of), [of]);
   if (of.withheld) return <section class="sec"><h2>Payload</h2><p class="dim">{caller()} lacks <code>{of.withheld}</code>.</p></section>;
   const text = plain ?? of.payloadBase64 ?? '';
   const json = of.payloadText !== undefined;
-  const headers = Object.entries(of.headers ?? {});
   return (
-    <>
-      <section class="sec">
-        <div class="sec-head">
-          <h2>Payload</h2><span class="faint">{of.contentType ?? 'application/json'}{plain === undefined && text && ', shown in base64'}</span>
-          {text && (
-            <span class="end btns">
-              <button class="link" type="button" aria-label="Copy payload" onClick={() => void copy(text, plain === undefined ? 'the payload in base64' : 'the payload')}>Copy</button>
-              {json && <button class="link" type="button" aria-pressed={raw} onClick={() => setRaw(!raw)}>Raw</button>}
-            </span>
-          )}
-        </div>
-        {text ? <Code text={text} raw={raw || !json} /> : <p class="dim">{whyNoPayload(of)}</p>}
-        {plain === undefined && text && (
-          <p class="dim">The console cannot decode {of.contentType}.{!isJsonType(of.contentType) && Boolean(me.value?.hiddenFields?.length) && ' Hidden fields are hidden only in JSON.'}</p>
+    <section class="sec payload">
+      <div class="sec-head">
+        <h2>Payload</h2><span class="faint">{of.contentType ?? 'application/json'}{plain === undefined && text && ', shown in base64'}</span>
+        {text && (
+          <span class="end btns">
+            <button class="link" type="button" aria-label="Copy payload" onClick={() => void copy(text, plain === undefined ? 'the payload in base64' : 'the payload')}>Copy</button>
+            {json && <button class="link" type="button" aria-pressed={raw} onClick={() => setRaw(!raw)}>Raw</button>}
+          </span>
         )}
-      </section>
-      {headers.length > 0 && (
-        <section class="sec">
-          <div class="sec-head"><h2>Headers</h2></div>
-          <dl class="kv">{headers.map(([k, v]) => <><dt class="mono" key={k}>{k}</dt><dd class="mono"><Marked text={v} /></dd></>)}</dl>
-        </section>
+      </div>
+      {text ? <Code text={text} raw={raw || !json} /> : <p class="dim">{whyNoPayload(of)}</p>}
+      {plain === undefined && text && (
+        <p class="dim">The console cannot decode {of.contentType}.{!isJsonType(of.contentType) && Boolean(me.value?.hiddenFields?.length) && ' Hidden fields are hidden only in JSON.'}</p>
       )}
-    </>
+    </section>
+  );
+}
+
+export function Headers({ of }: { of: Message }): JSX.Element | null {
+  const headers = Object.entries(of.headers ?? {});
+  if (of.withheld || headers.length === 0) return null;
+  return (
+    <section class="sec">
+      <div class="sec-head"><h2>Headers</h2></div>
+      <dl class="kv">{headers.map(([k, v]) => <><dt class="mono" key={k}>{k}</dt><dd class="mono"><Marked text={v} /></dd></>)}</dl>
+    </section>
   );
 }

@@ -50,7 +50,7 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
     <>
       {isMixed(g) && !onlyPostponed(g)
         ? <Variants group={g} to={receiver(g, endpoints)} replayable={!isDeleted(g, endpoints)} again={again} />
-        : <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
+        : !neverFailed(g) && <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
       {!onlyPostponed(g) && <Origin group={g} />}
       {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} />
         : onlyPostponed(g) ? <NoRemedy group={g} /> : <OwnRemedies group={g} again={again} />}
@@ -58,6 +58,10 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
       {!g.subscription && <GroupEvents group={g} />}
     </>
   );
+}
+
+function neverFailed(g: Group): boolean {
+  return g.status === 'skipped' && !g.errorCode && !g.error;
 }
 
 function NoRemedy({ group: g }: { group: Group }): JSX.Element {
@@ -90,7 +94,7 @@ function Sentence({ group: g }: { group: Group }): JSX.Element {
   if (g.status === 'held') return <>{count(g.total, 'event')} {g.total === 1 ? 'is waiting' : 'are waiting'} for a disabled webhook endpoint, since <At at={g.firstSeenAt} />.</>;
   const listed = (n: number, more?: Record<string, boolean>): ComponentChildren => (g.subscription ? number(n) : <a href={eventsOf(g, more)}>{number(n)}</a>);
   const are = (n: number) => (n === 1 ? 'is' : 'are');
-  if (g.status === 'skipped') return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped after this error, first seen at <At at={g.firstSeenAt} />. {g.total === 1 ? 'It' : 'They'} can still be replayed.</>;
+  if (g.status === 'skipped') return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped {neverFailed(g) ? 'without a failure, the first' : 'after this error, first seen'} at <At at={g.firstSeenAt} />. {g.total === 1 ? 'It' : 'They'} can still be replayed.</>;
   if (onlyPostponed(g)) return <>{listed(g.total)} {g.total === 1 ? 'event' : 'events'} postponed since <At at={g.firstSeenAt} /><Next at={g.nextRetryAt} what="delivery" />.</>;
   const [retrying, planned] = [counted.retrying(g), counted.postponed(g)];
   const inOutbox = g.postponed - planned;

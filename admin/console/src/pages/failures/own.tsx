@@ -18,6 +18,7 @@ import { caller, may } from '../../session';
 import { clock, minute, now, second, span } from '../../time';
 import { count, list, number } from '../../words';
 import { eventsOf, filterOf, type Group, isMixed, variantOf, whichOf, withMix } from './groups';
+import { Skips } from './skips';
 import { replayEvents } from './variants';
 
 type Subscription = Schemas['Subscription'];
@@ -43,6 +44,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const skipAll = () => (g.total === 1 && g.sampleId
     ? skipEvent({ id: g.sampleId, name: g.eventType, after: again })
     : many({ kind: 'skip events', choice: { filter: filterOf(g) }, which: whichOf(g, g.consumer), note: withMix(g, `They will not be delivered to ${g.consumer}. You can replay them until their retention period ends.`), after: again }));
+  const skipped = g.status === 'skipped' && g.total > 1; // perhaps by several people, for different reasons
   const stop = sub && !sub.paused ? () => pause(sub.name, refresh) : undefined;
   // A trial says something about its own variant only.
   const largest = isMixed(g) && g.variants?.[0] ? variantOf(g, g.variants[0]) : g;
@@ -52,7 +54,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const not = gone.length > 0 && `${list(gone)} ${gone.length > 1 ? 'are' : 'is'} unavailable.`;
   const can = (permission: string) => !not && may(permission);
   useKeys({
-    ...(can('outbox:event:replay') ? { r: replayAll } : {}), ...(can('outbox:event:skip') && g.status === 'failed' ? { s: skipAll } : {}),
+    ...(can('outbox:event:replay') && !skipped ? { r: replayAll } : {}), ...(can('outbox:event:skip') && g.status === 'failed' ? { s: skipAll } : {}),
   });
 
   // A pause saves retries, so it is no help if only the event that was tried has any.
@@ -63,10 +65,11 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
       {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>{sub.name} is ordered: later events of {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} must wait.</Bar> : null}
       {g.exhausted > 0 && <HeldAggregates sub={sub} />}
       {advice && <Bar kind={shape === 'failed' ? '' : 'is-info'} shape={shape}>{advice}</Bar>}
+      {skipped && may('outbox:job:view') && <Skips group={g} again={again} />}
       <div class="btns">
         {sub?.paused && <ActButton main={best === 'resume'} permission="outbox:subscription:update" not={not} onClick={() => resume(sub.name, refresh)}>Resume {sub.name}</ActButton>}
-        <ActButton icon="replay" main={best === 'one'} permission="outbox:event:replay" not={not} onClick={one}>{g.total === 1 ? 'Try again' : 'Try one'}</ActButton>
-        {g.total > 1 && <ActButton main={best === 'all'} permission="outbox:event:replay" not={not} onClick={replayAll}>{some ? `Replay ${number(g.exhausted)} exhausted…` : 'Replay all…'}</ActButton>}
+        {!skipped && <ActButton icon="replay" main={best === 'one'} permission="outbox:event:replay" not={not} onClick={one}>{g.total === 1 ? 'Try again' : 'Try one'}</ActButton>}
+        {g.total > 1 && !skipped && <ActButton main={best === 'all'} permission="outbox:event:replay" not={not} onClick={replayAll}>{some ? `Replay ${number(g.exhausted)} exhausted…` : 'Replay all…'}</ActButton>}
         {g.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skipAll}>{g.total === 1 ? 'Skip…' : 'Skip all…'}</ActButton>}
         {fails && stop && <ActButton icon="pause" main={best === 'pause'} permission="outbox:subscription:update" not={not} onClick={stop}>Pause {sub?.name}…</ActButton>}
         <a class="btn btn-quiet" href={eventsOf(g)}>View events</a>

@@ -19,7 +19,7 @@ export function Variants({ group: g, to, replayable, again }: { group: Group; to
           <li key={v.variant}>
             <p><b>{v.variant === 'none' ? 'No code' : `Code ${codeOf(v.variant)}`}:</b> <Counts variant={v} /></p>
             {v.sampleError && <pre class="error-text soft" tabIndex={0}>{v.sampleError}</pre>}
-            {g.subscription ? replayable && <TapActions variant={v} to={to} again={again} /> : <OwnActions variant={v} again={again} />}
+            {g.subscription ? replayable && <TapActions variant={v} to={to} again={again} /> : g.status === 'failed' && <OwnActions variant={v} again={again} />}
           </li>
         ))}
       </ul>
@@ -52,7 +52,7 @@ function OwnActions({ variant: v, again }: { variant: Group; again: () => void }
     <div class="btns">
       <ActButton permission="outbox:event:replay" not={not} onClick={one}>Try one with {code}</ActButton>
       <ActButton permission="outbox:event:replay" not={not} onClick={replay}>Replay {number(v.exhausted || v.total)} × {code}…</ActButton>
-      {v.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skip}>Skip {number(v.total)} × {code}…</ActButton>}
+      <ActButton permission="outbox:event:skip" not={not} onClick={skip}>Skip {number(v.total)} × {code}…</ActButton>
     </div>
   );
 }

@@ -6,7 +6,7 @@ import { ping } from '../../actions/ping';
 import type { Schemas } from '../../api/client';
 import { isReachable, other } from '../../api/outboxes';
 import type { Cause } from '../../frame/status';
-import { Remedy } from '../../parts/conditions';
+import { briefOf, Remedy } from '../../parts/conditions';
 import { countsOf, eventsLink, failingText, sumOf } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { displayName } from '../../parts/names';
@@ -61,6 +61,18 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
   );
 }
 
+/** The server's sentences about these states have ids and commands. The subscriber's page has links and buttons in their place. */
+function stateOfRuns(c: Cause): string | undefined {
+  return ['stalled', 'hung'].find((state) => c.errorCode === `subscription_${state}`);
+}
+
+function briefFor(c: Cause, subscriptions: readonly Subscription[]): string | undefined {
+  const sub = subscriptions.find((s) => s.name === c.subscription);
+  const condition = sub?.health?.conditions?.find(({ state }) => state === stateOfRuns(c));
+  const brief = condition && briefOf(condition, sub);
+  return brief && [brief.cause, brief.advice].filter(Boolean).join(' ');
+}
+
 export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
   if (arePostponed(c)) return `${c.eventType ?? ''} is postponed in ${c.who}`;
@@ -68,6 +80,7 @@ export function headline(c: Need): string {
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c) || isHeld(c)) return c.text.replace(/ (is|are) (blocked|held) in /, ' $1 waiting in ').replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
   if (c.code === 'events-waiting' && c.kind === 'events' && !c.errorCode) return `Events for ${c.who} are waiting for a handler`;
+  if (stateOfRuns(c)) return `${c.who} is ${stateOfRuns(c) ?? ''}`;
   if (c.code === 'outbox-unanswered') return `Outbox ${c.outbox ?? ''} did not answer`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
@@ -78,10 +91,11 @@ export function headline(c: Need): string {
 function Row({ need: c, first = false, subscriptions, again }: { need: Need; first?: boolean; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
   const { n, to } = countOf(c, subscriptions);
   const noun = c.flowId ? 'flow' : { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
+  const brief = briefFor(c, subscriptions);
   return (
     <li class="need">
       {arePostponed(c) ? <Sign shape="pending" label="postponed" /> : <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />}
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' || c.remedy ? undefined : 'clip'} title={c.sampleError ?? c.error}>{c.remedy ? <Remedy text={c.remedy} /> : detail(c)}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' || c.remedy || brief ? undefined : 'clip'} title={c.sampleError ?? c.error}>{brief ?? (c.remedy ? <Remedy text={c.remedy} /> : detail(c))}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{to ? <a class="link" href={to}>{count(n, noun)}</a> : count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), first, again)}</div>

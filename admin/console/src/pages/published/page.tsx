@@ -10,7 +10,7 @@ import { useKeys } from '../../keys';
 import { copy, Copy } from '../../parts/copy';
 import { Head } from '../../parts/head';
 import { Icon } from '../../parts/icon';
-import { Payload } from '../../parts/json';
+import { Headers, Payload } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
 import { Search, searched } from '../../parts/search';
 import { Part } from '../../parts/states';
@@ -47,9 +47,10 @@ export function PublishedPage({ id }: { id: string }): JSX.Element {
         <Part live={live} what="this published event">{(event) => (
           <div class="cols cols-side">
             <div class="stack">
+              <Payload of={event} />
               {event.subscribers.length > 0 && <Subscribers of={event} />}
               <Tree id={event.id} traceId={event.traceId} />
-            <Payload of={event} />
+              <Headers of={event} />
             </div>
             <Facts of={event} />
           </div>

@@ -13,7 +13,7 @@ import { recordsOf } from '../../parts/found';
 import { Head } from '../../parts/head';
 import { Holds } from '../../parts/held';
 import { Icon, type Shape } from '../../parts/icon';
-import { Payload } from '../../parts/json';
+import { Headers, Payload } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
 import { Bar, Failed, Part } from '../../parts/states';
 import { isPostponed, shapeOf, wordOf } from '../../parts/status';
@@ -124,6 +124,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
       {moments.length > 1 && <Strip moments={moments} until={state === 'ended' ? undefined : now.value} />}
       <div class="cols cols-side">
         <div class="stack">
+          <Payload of={r} />
           <section class="sec" aria-labelledby="life">
             <h2 class="vh" id="life">Timeline</h2>
             {trace instanceof Problem
@@ -131,7 +132,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
               : <><Life moments={moments} end={endOf(state, r)} /><Incomplete what={trace.incomplete} /></>}
           </section>
           <Tree id={r.id} traceId={r.traceId} />
-          <Payload of={r} />
+          <Headers of={r} />
         </div>
         <aside class="stack">
           <section class="sec acts" aria-labelledby="do">

@@ -5,6 +5,7 @@ import { ActButton } from '../../actions/act';
 import { eventName, replayEvent, skipEvent } from '../../actions/records';
 import { api, askRecord, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
+import { everywhere, outboxOf } from '../../api/outboxes';
 import { eventsLink } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { Part } from '../../parts/states';
@@ -38,8 +39,8 @@ export function Blocked({ sub, again }: { sub: Subscription; again: () => void }
 
 function Item({ sub, aggregate: a, again }: { sub: Subscription; aggregate: Aggregate; again: () => void }): JSX.Element {
   const allowed = may('outbox:event:view');
-  const live = useLive(`blocking ${a.eventId}`, async (signal) => (allowed ? askRecord(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id: a.eventId } }, signal })) : null));
-  const elsewhere = live.error?.status === 404; // an event of another outbox
+  const live = useLive(`blocking ${a.eventId}`, async (signal) => (allowed ? askRecord(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id: a.eventId } }, signal, ...everywhere() })) : null));
+  const elsewhere = live.error?.status === 404; // in an outbox that this server does not know
   const later = a.blocked ? count(a.blocked, 'event') : 'Later events';
   return (
     <li class="need-s">
@@ -62,11 +63,12 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
   const wait = next ? Date.parse(next) - now.value : 0;
   const [attempt, most] = [record?.retryCount ?? event.retryCount, record?.maxRetries ?? event.maxRetries];
   const state = event.state === 'running' ? 'is running again' : next ? 'is retrying' : event.status === 'failed' ? 'is exhausted' : 'is being replayed';
-  const target = { id: event.id, name: eventName(event), etag, after: again };
+  const outbox = outboxOf(event.outbox);
+  const target = { id: event.id, name: eventName(event), etag, outbox, after: again };
   return (
     <>
       <p class="dim">
-        <a class="link" href={link('events', event.id)}>{event.eventType}</a> {state}: {gist(record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode)}.{' '}
+        <a class="link" href={link('events', event.id, { outbox })}>{event.eventType}</a> {state}: {gist(record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode)}.{' '}
         Attempt {attempt}{attempt <= most && ` of ${most}`}{wait > 0 ? `, next attempt in ${span(wait)}` : ''}.
       </p>
       {sub.kind === 'owner' && (

@@ -10,11 +10,12 @@ import type { Subscription } from './condition';
 export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
   const p = sub.pace;
   if (!p) return sub.settings ? <p class="dim">Its slots and run time are unknown, because a process is from before 0.7.</p> : null;
-  const backlog = backlogText(p);
+  const backlog = sub.health?.state === 'stalled' && p.catchUpSeconds ? '' : backlogText(p); // the estimate is from before the stall
+  const busy = Math.min(Math.max(p.busy, sub.running?.length ?? 0), p.slots); // runs are reported sooner than the load
   return (
     <section class="sec" aria-label="Pace">
       <dl class="kv">
-        <dt>Slots</dt><dd>{number(p.busy)} of {number(p.slots)} busy</dd>
+        <dt>Slots</dt><dd>{number(busy)} of {number(p.slots)} busy</dd>
         {p.connectionHolders && <><dt>Pool</dt><dd>Events wait for connections, held by {p.connectionHolders}. Enlarge the pool.</dd></>}
         <dt>Run time</dt>
         <dd>

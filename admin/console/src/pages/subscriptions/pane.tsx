@@ -8,7 +8,7 @@ import { inScope } from '../../api/outboxes';
 import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
 import { staleSince } from '../../parts/freshness';
-import { Conditions } from '../../parts/conditions';
+import { Causes, Diagnosis, hasCauses } from '../../parts/conditions';
 import { CountList, eventsLink, failingText } from '../../parts/counts';
 import { oldestWait } from '../../parts/health';
 import { displayName } from '../../parts/names';
@@ -18,7 +18,7 @@ import { endpointOf } from '../../parts/subscriptions';
 import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
-import { clock, exactSpan, second } from '../../time';
+import { clock, exactSpan, minute, now, second } from '../../time';
 import { count, number } from '../../words';
 import { sentenceOf } from '../audit-words';
 import type { Endpoint } from '../webhooks/endpoints';
@@ -57,10 +57,13 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
     readAgain();
     audit.again();
   };
+  const stalled = sub.health?.conditions?.some((c) => c.state === 'stalled'); // then the buttons of its runs are what helps
+  const runs = <Runs all={sub.running ?? []} again={again} />;
   return (
     <>
       {sub.paused && <PausedBy audit={audit} />}
       <Notices sub={sub} />
+      {stalled && runs}
       <div class="btns">
         {row.counts.exhausted > 0 && <a class={`btn ${sub.paused ? '' : 'btn-main'}`} href={link('failures', { handler: sub.name, show: 'exhausted' })}>Review and replay</a>}
         {sub.paused || sub.awaitsEmptying
@@ -70,10 +73,11 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         {sub.kind === 'owner' && <a class="btn btn-quiet" href={eventsLink({ consumer: sub.consumers })}>View events</a>}
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
       </div>
+      <Diagnosis health={sub.health} except={toldOtherwise} sub={sub} />
       <CountList sub={sub} />
       <Pace sub={sub} />
       <SlotHolders sub={sub} />
-      <Runs all={sub.running ?? []} again={again} />
+      {!stalled && runs}
       <Blocked sub={sub} again={again} />
       {may('outbox:event:view') && <Fails sub={sub} />}
       <Tenants sub={sub} />
@@ -85,27 +89,39 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
   );
 }
 
+const toldOtherwise = ['paused', 'disabled', 'failing', 'retrying', 'blocked', 'hung'];
+
 function Matter({ row }: { row: Row }): JSX.Element {
+  const sentence = standstill(row) ?? (hasCauses(row.sub.health, toldOtherwise) ? failing(row) : progress(row));
   return (
     <>
       <p><Mark shape={row.condition.shape}>{row.condition.word}</Mark>{row.counts.waiting > 0 && oldestWait(row.sub.health) && <span class="dim"> The oldest event has waited {oldestWait(row.sub.health)}.</span>}</p>
-      <p class="dim">{row.sub.title && !endpointOf(row.sub.name) && `It ${row.sub.title}. `}{matter(row)}</p>
-      <Conditions health={row.sub.health} except={['paused', 'disabled', 'failing', 'retrying', 'blocked', 'hung']} />
+      <p class="dim">{row.sub.title && !endpointOf(row.sub.name) && `It ${row.sub.title}. `}{sentence}</p>
+      <Causes health={row.sub.health} except={toldOtherwise} sub={row.sub} />
     </>
   );
 }
 
-/** What is the matter, in a sentence. */
-function matter({ sub, endpoint, counts }: Row): string {
-  const failing = failingText(counts) && `${failingText(counts)}. `;
+function failing({ counts }: Row): string {
+  return failingText(counts) && `${failingText(counts)}. `;
+}
+
+/** The events that are not handled yet, in a sentence or two. */
+function progress(row: Row, none = 'All events are handled.'): string {
+  const { counts } = row;
   const are = (n: number, state: string) => n > 0 && `${count(n, 'event')} ${n === 1 ? 'is' : 'are'} ${state}.`;
   const rest = [are(counts.waiting + counts.withoutCopy, 'waiting'), are(counts.running, 'running'), are(counts.postponed, 'postponed')].filter(Boolean).join(' ');
-  const wait = failing + (rest || 'No events are waiting.');
+  return failing(row) || rest ? failing(row) + (rest || 'No events are waiting.') : none;
+}
+
+/** Why it takes no events, if somebody has stopped it. */
+function standstill(row: Row): string | undefined {
+  const { sub, endpoint } = row;
+  const wait = progress(row, 'No events are waiting.');
   if (!sub.exists) return 'This subscriber was removed and receives no events.';
   if (sub.awaitsEmptying) return `A rebuild waits for you: empty the read model of ${sub.awaitsEmptying.join(' and ')}, then resume.`;
   if (sub.paused) return `Paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, when it resumes automatically` : ''}. ${wait}`;
-  if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
-  return failing || rest ? wait : 'All events are handled.';
+  return endpoint && !endpoint.enabled ? `Its webhook endpoint is disabled. ${wait}` : undefined;
 }
 
 type Audit = Schemas['AuditPage'];
@@ -128,10 +144,13 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
       <Part live={live} what="the last hour" rows={2}>{({ items }) => {
         const last = items.at(-1);
         if (!last) return <p class="dim">Collecting the first minute of data.</p>;
+        const sum = items.reduce((n, r) => n + r.handled, 0);
+        const minutes = Math.floor((Math.max(now.value, Date.parse(last.at)) - Date.parse(items[0]?.at ?? last.at)) / minute) + 1; // fewer if the admin server is new
+        const period = minutes >= 59 ? 'last hour' : minutes > 1 ? `last ${minutes} minutes` : 'last minute';
         return (
           <Chart
-            label={`Events ${handled} and left in NATS per minute in the last hour`} unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
-            title={<><a><b>{number(last.handled)}</b> {handled}</a> <a><b>{number(last.lag)}</b> in NATS</a></>}
+            label={`Events ${handled} and left in NATS per minute in the last hour`} unit={staleSince(last.at) ?? ''} at={items.map((r) => Date.parse(r.at) / second)}
+            title={<><a><b>{number(sum)}</b> {handled}, {period}</a> <a><b>{number(Math.max(...items.map((r) => r.lag)))}</b> in NATS at most</a></>}
             lines={[{ word: handled, values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'in NATS', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
           />
         );

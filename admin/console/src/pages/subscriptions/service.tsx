@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 
-import { CancelButtons } from '../../actions/cancel';
+import { CancelButtons, runName } from '../../actions/cancel';
 import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { inScope } from '../../api/outboxes';
@@ -86,10 +86,10 @@ export function Runs({ all, named, again }: { all: Service['running']; named?: b
           <Sign shape={run.pastTimeout ? 'dead' : 'running'} />
           <div>
             <span class="dim">
-              {named && `${displayName(run.subscription)}: `}<a class="link" href={link('events', run.eventId)}>{run.eventType}</a> has been running
+              {named && `${displayName(run.subscription)}: `}<a class="link" href={link('events', run.eventId)}>{runName(run, all)}</a> has been running
               for <b><Ago at={run.since} /></b> on {run.instance}{run.pastTimeout && ', past its timeout'}
             </span>
-            {again && run.canCancel && now.value - Date.parse(run.since) >= cancellableAfter && <div class="btns"><CancelButtons run={run} after={again} /></div>}
+            {again && run.canCancel && now.value - Date.parse(run.since) >= cancellableAfter && <div class="btns"><CancelButtons run={run} name={runName(run, all)} after={again} /></div>}
           </div>
         </li>
       ))}

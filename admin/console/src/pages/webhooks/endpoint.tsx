@@ -6,7 +6,7 @@ import { ping } from '../../actions/ping';
 import { api, ask, askRecord } from '../../api/client';
 import { hold, useLive } from '../../api/live';
 import { inScope } from '../../api/outboxes';
-import { Conditions } from '../../parts/conditions';
+import { Causes, Diagnosis } from '../../parts/conditions';
 import { Pane } from '../../parts/beside';
 import { CountList } from '../../parts/counts';
 import { Icon } from '../../parts/icon';
@@ -83,6 +83,7 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
 /** Does it take its events, and if not, why? */
 function Matter({ endpoint: e, last }: { endpoint: Endpoint; last: Attempt | undefined }): JSX.Element {
   const { shape, word } = conditionOf(e);
+  const except = e.pausedUntil ? ['paused', 'disabled', 'retrying'] : ['disabled', 'retrying'];
   const answer = last && <> Last response: {last.status ?? 'none'}, <Ago at={last.startedAt} /> ago.</>;
   return (
     <>
@@ -92,7 +93,8 @@ function Matter({ endpoint: e, last }: { endpoint: Endpoint; last: Attempt | und
         {e.enabled && e.pausedUntil && <>The endpoint asked for a pause until <At at={e.pausedUntil} />. Events wait until then.{answer}</>}
         {e.enabled && !e.pausedUntil && (e.failingSince ? <>Failing for <Ago at={e.failingSince} />. Deliveries are retried automatically.{answer}</> : <>{word === 'healthy' && last && 'The endpoint is accepting events.'}{answer}</>)}
       </p>
-      <Conditions health={e.health} except={e.pausedUntil ? ['paused', 'disabled', 'retrying'] : ['disabled', 'retrying']} />
+      <Causes health={e.health} except={except} />
+      <Diagnosis health={e.health} except={except} />
     </>
   );
 }
