@@ -38,9 +38,9 @@ func (c *Client) ListJobEvents(ctx context.Context, id string, p ...ListJobEvent
 	return get[JobEventPage](ctx, c, p, jobsPath, id, "events")
 }
 
-// ListSkips returns the jobs that have skipped the events of a failure group.
-func (c *Client) ListSkips(ctx context.Context, p ListSkipsParams) (SkipList, error) {
-	return get[SkipList](ctx, c, []ListSkipsParams{p}, "failure-groups", "skips")
+// ListSkips returns the jobs that have skipped the events of a failure group. It needs the Fingerprint.
+func (c *Client) ListSkips(ctx context.Context, p ...ListSkipsParams) (SkipList, error) {
+	return get[SkipList](ctx, c, p, "failure-groups", "skips")
 }
 
 // CancelJob ends a job after its current step. Finished work is not undone.

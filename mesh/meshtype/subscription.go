@@ -45,12 +45,12 @@ type Durable struct {
 	Answered     uint64    `json:"answered"`   // number of deliveries up to AckFloor
 	Deliveries   uint64    `json:"deliveries"` // deliveries since creation, including redeliveries
 	Created      time.Time `json:"created"`
-	AckedAt      time.Time `json:"-"` // when a message was last acked; zero if none was since the server started
-	AtAckLimit   bool      `json:"-"` // NATS delivers no more, because AckPending has reached max_ack_pending
+	AckedAt      time.Time `json:"-"`      // when a message was last acked; zero if none was since the server started
+	AtAckLimit   bool      `json:"-"`      // NATS delivers no more, because AckPending has reached max_ack_pending
+	Paused       bool      `json:"paused"` // deliveries are paused until PausedUntil
+	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 
-	AckWait     time.Duration `json:"-"`      // how long NATS waits for an ack or a heartbeat before it delivers again
-	Paused      bool          `json:"paused"` // deliveries are paused until PausedUntil
-	PausedUntil time.Time     `json:"pausedUntil,omitzero"`
+	AckWait time.Duration `json:"-"` // how long NATS waits for an ack or a heartbeat before it delivers again
 
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event blocks its aggregate
 

@@ -167,7 +167,7 @@ func TestEventsSayWhyTheyWaitAndWhereTheyRun(t *testing.T) {
 	b.sees("3 records:")
 	b.sees("1 running")
 	b.open("/subscriptions")
-	b.shows(".service", "Service shop", "1 process,", "pdf: pdf.requested has been running")
+	b.shows(".service", "Service shop", "1 process,", "pdf: pdf.requested for order O-1 has been running")
 	b.press("pdf.requested")
 	b.awaitAddress("/events/" + s.hanging)
 	b.sees("The handler of pdf has been running for")

@@ -177,7 +177,7 @@ func showLongestRuns(w io.Writer, runs []client.RunningHandler, label func(strin
 	}
 	slices.SortStableFunc(runs, func(a, b client.RunningHandler) int { return a.Since.Compare(b.Since) })
 	t := operate.NewTable(w, "SUBSCRIBER", "FOR", "EVENT", "AGGREGATE", "TYPE", "PROCESS")
-	t.Terminal(operate.Whole("SUBSCRIBER"), operate.Whole("FOR"), operate.Whole("EVENT"), aggregateColumn.Optional(1), operate.Cut("PROCESS", 20),
+	t.Terminal(operate.Whole("SUBSCRIBER"), operate.Whole("FOR"), operate.Whole("EVENT"), operate.Cut("PROCESS", 20), aggregateColumn.Optional(1),
 		operate.Cut("TYPE", 12).Optional(2))
 	for _, r := range runs[:min(len(runs), maxRunsShown)] {
 		since := operate.DualText{Terminal: runningFor(r)}
