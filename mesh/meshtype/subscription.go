@@ -50,6 +50,8 @@ type Durable struct {
 	Paused       bool      `json:"paused"` // deliveries are paused until PausedUntil
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 
+	AckWait time.Duration `json:"-"` // how long NATS waits for an ack or a heartbeat before it delivers again
+
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event blocks its aggregate
 
 	FairBy    string     `json:"fairBy,omitempty"`    // the header whose values are served in turn
