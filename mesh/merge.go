@@ -103,6 +103,7 @@ func (s *merged) add(other Subscription) error {
 		}
 		s.Routes[r] = h.adapt(other.Payloads)
 	}
+	s.addOnExhausted(other)
 	if s.Databases == nil && other.databases != nil {
 		s.Databases = map[consume.Route]sibling.Database{}
 	}

@@ -27,6 +27,8 @@ import (
 // So it must not hold a lock while it calls next. Its context becomes [BatchDelivery.Context]; the batch's own context gets
 // nothing from it. If the batch is split, next returns a [*PostponedError], and the event passes through again.
 //
+// The middleware also runs around the function of [OnExhausted], whose result [Handled] it sees as nil.
+//
 // The handlers of jetmesh itself have no middleware: those of a flow's runner, of commands and of webhooks.
 type Middleware func(ctx context.Context, d Delivery[[]byte], next func(context.Context) error) error
 
@@ -46,6 +48,10 @@ func withMiddleware(subs []Subscription, all []Middleware) []Subscription {
 	for i, s := range subs {
 		if !s.builtIn {
 			subs[i] = s.around(func(h Handler) Handler { return chain(all, h) })
+			subs[i].onExhausted = maps.Clone(s.onExhausted)
+			for r, fn := range s.onExhausted {
+				subs[i].onExhausted[r] = chain(all, fn)
+			}
 		}
 	}
 	return subs

@@ -110,6 +110,8 @@ func (private) Until(s Subscription, t time.Time) Subscription {
 
 func (private) Around(s Subscription, wrap func(Handler) Handler) Subscription { return s.around(wrap) }
 
+func (private) OnExhausted(s Subscription, fn Handler) Subscription { return s.withOnExhausted(fn) }
+
 func (private) MaySend(ctx context.Context, d *Delivery[[]byte]) bool {
 	return d.state.held == nil || d.state.held.MaySend(ctx)
 }

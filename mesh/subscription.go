@@ -90,6 +90,8 @@ type Subscription struct {
 	readModel *readModel                         // set instead of routes by outbox.OnReset
 	task      *task                              // set instead of routes by outbox.Client.Recur
 
+	onExhausted map[consume.Route]Handler // see [OnExhausted]
+
 	reads      reflect.Type // the type of the handler's payload; nil if it is raw
 	takesBatch bool
 	builtIn    bool // its handlers are jetmesh's own, and get no middleware

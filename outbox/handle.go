@@ -72,5 +72,5 @@ func Subscribe[T any](db Beginner, consumer string, topic mesh.Topic[T], from me
 }
 
 func (c Client[Tx]) inbox() *inbox.DB[Tx] {
-	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Home: c.database(), Begin: c.begin, Turn: c.turn, Explain: c.schema.explainMissing}
+	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Home: c.database(), Begin: c.begin, Turn: c.turn, Explain: c.schema.explainMissing, Before: c.runBefore}
 }

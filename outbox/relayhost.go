@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/identity"
 	"jetmesh/mesh"
@@ -153,5 +154,5 @@ func (h relayHost) ApplyDecision(ctx context.Context, rec *mesh.Record) error {
 }
 
 func (h relayHost) ReplayRecord(rec mesh.Record, rowGeneration int, reason string) *mesh.Record {
-	return nextRecord(OpReplay, rec, rowGeneration, Action{By: "relay", Reason: reason, ResetRetries: true}, h.op.Mesh.Now())
+	return nextRecord(OpReplay, rec, rowGeneration, Action{By: ledger.ByRelay, Reason: reason, ResetRetries: true}, h.op.Mesh.Now())
 }

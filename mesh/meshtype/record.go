@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
 )
 
@@ -53,6 +54,8 @@ type Record struct {
 	StandsFor      string    `json:"standsFor,omitempty"`   // the id of the dropped event of which this one is a copy
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`
+
+	OnExhausted sibling.Exhaustion `json:"onExhausted,omitzero"` // jetmesh's own notes about that function
 }
 
 // Closed reports whether no attempt is planned or wanted any more.

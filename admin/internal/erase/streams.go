@@ -173,7 +173,8 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 }
 
 func eraseTexts(r *mesh.Record) (had bool) {
-	had = r.ErrorMessage+r.Reason != ""
+	had = r.ErrorMessage+r.Reason+r.OnExhausted.Message != ""
+	r.OnExhausted.Message = ""
 	r.ErrorMessage = ""
 	r.Reason = ""
 	for i := range r.Attempts {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -14,9 +15,10 @@ const (
 	AttemptFailed    = "failed"
 )
 
-// AttemptOutcome returns AttemptSucceeded for an empty error code, and otherwise AttemptFailed.
+// AttemptOutcome returns AttemptSucceeded for an empty error code and for a run of OnExhausted that has succeeded,
+// and otherwise AttemptFailed.
 func AttemptOutcome(code string) string {
-	if code == "" {
+	if code == "" || code == sibling.CodeOnExhaustedRan {
 		return AttemptSucceeded
 	}
 	return AttemptFailed

@@ -108,7 +108,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	for _, a := range render.DeliveryLog(r, attempts) {
 		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
 			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
-			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, generationSuffix(a.Generation), a.Outcome, errorSuffix(a.ErrorCode, a.ErrorMessage))})
+			Summary: attemptSummary(a.Attempt, a.Generation, a.ErrorCode, a.ErrorMessage)})
 	}
 	if r.Held {
 		it := traceItem{Kind: "record", Status: outbox.StatusPending, Summary: "held: its release is under way", Details: map[string]any{"held": true}}
@@ -154,7 +154,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		}
 		for _, a := range rec.Attempts {
 			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: render.AttemptOutcome(a.ErrorCode),
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), errorSuffix(a.ErrorCode, a.ErrorMessage))})
+				Summary: attemptSummary(a.Number, 0, a.ErrorCode, a.ErrorMessage)})
 		}
 	}
 	dead, err := t.s.Failures.DeadLettersOf(t.natsCtx, r.ID)

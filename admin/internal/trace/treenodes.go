@@ -125,6 +125,9 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 				ran(&tap, event.At, rec.Attempts[n-1].StartedAt, rec.Attempts[n-1].Duration)
 			}
 			nodes = append(nodes, tap)
+			nodes = append(nodes, functionNodes(&tap, event.At, rec)...)
+		} else {
+			nodes = append(nodes, functionNodes(&owner, event.At, rec)...)
 		}
 	}
 	return nodes

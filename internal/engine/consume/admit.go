@@ -137,7 +137,7 @@ func (d *delivery) admit(ctx context.Context) bool {
 		return false
 	}
 	admit := d.awaitLimit
-	if d.meta.NumDelivered > 1 {
+	if d.meta.NumDelivered > 1 || d.functionIsDue() {
 		admit = d.recordStart
 	}
 	if !admit(ctx) {
@@ -364,13 +364,17 @@ const (
 func (d *delivery) recordStart(ctx context.Context) bool {
 	for {
 		rec := d.currentRecord()
+		if rec.Starts > 0 && d.functionIsDue() {
+			d.settle(ctx, functionCrash())
+			return false
+		}
 		if rec.Starts >= crashLoopStarts {
 			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
 			d.settle(ctx, f)
 			return false
 		}
-		if rec.Starts >= crashSuspectStarts && !d.r.suspects.awaitTurn(ctx, d) {
+		if (rec.Starts >= crashSuspectStarts || d.startsAsSuspect()) && !d.r.suspects.awaitTurn(ctx, d) {
 			return false
 		}
 		if !d.awaitLimit(ctx) {
@@ -484,7 +488,7 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 		Database: sub.gated(route, caller{}), Position: d.meta.Sequence.Stream, Owner: d,
 	}
 	switch {
-	case !sub.Batches.Routes[route] || d.runsAlone():
+	case !sub.Batches.Routes[route] || d.runsAlone() || d.functionIsDue():
 		r.Key = d
 		r.Size = 1
 	case d.half != nil:

@@ -49,6 +49,7 @@ func (d *delivery) call(handlers context.Context) {
 	if d.overridesClash() {
 		handlers = sibling.DespiteNote(handlers)
 	}
+	handlers, h = d.withFunction(handlers, h)
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	running, cancel := context.WithCancelCause(handlers)
 	defer cancel(nil)
@@ -63,7 +64,7 @@ func (d *delivery) call(handlers context.Context) {
 	if d.permit != nil {
 		d.r.limiter.Use(d.permit)
 	}
-	if d.r.sub.Batches == nil {
+	if d.r.sub.Batches == nil || d.lastCall != nil {
 		d.noteStart()
 	}
 	// A flow repeats a request in a new event, but under the same key.
@@ -116,6 +117,9 @@ func (d *delivery) lastAttempt() int {
 	if d.record != nil {
 		rec := d.currentRecord()
 		failures = rec.RetryCount - rec.RetriesBefore
+	}
+	if d.functionIsDue() {
+		return d.attempt
 	}
 	left := max(d.r.sub.retries(&d.event)-failures-1, 0)
 	if d.spared {

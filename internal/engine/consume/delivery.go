@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/limiter"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -49,6 +50,7 @@ type delivery struct {
 	half       *gather.Half               // set once the event's batch was split
 	passedOver bool                       // no handler ran, so the aggregate's next event need not wait for the ack
 	spared     bool                       // the run began within RetryFor, so its failure does not exhaust the event
+	lastCall   *sibling.LastCall          // set if the run is of OnExhausted
 	share      slotShare
 	counted    bool // in the prefetch; the slots' mutex guards it
 

@@ -42,6 +42,7 @@
 //	suspects hung                        handlers that may kill their process, or do not return
 //	delivery admit call settle           one message, and its three phases
 //	retryfor                             retries after the last attempt
+//	exhaustion                           OnExhausted, with its protocol
 //	outcomes heartbeat                   the writer of outcomes, acks and naks; keeping messages alive
 //	recall                               lost deliveries and acks, see package recall
 //	order*                               ordered subscriptions

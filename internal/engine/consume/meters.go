@@ -59,7 +59,7 @@ func newMeters() meters {
 		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
-		overtime:     counter("jetmesh_overtime_failures_total", "Failures that would have exhausted their event without the subscription's RetryFor.", "subscription"),
+		overtime:     counter("jetmesh_overtime_failures_total", "Failures that would have exhausted their event without the subscription's RetryFor, and failures of OnExhausted.", "subscription"),
 		passed:       counter("jetmesh_passed_over_total", "Events that a tap passed over, because it has never handled their type.", "subscription"),
 		batchSplits:  counter("jetmesh_handler_batch_splits_total", "Batches that failed or were rolled back, and whose events ran again in two halves.", "subscription"),
 		batchSize: prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -103,7 +103,7 @@ type subscriptionMeters struct {
 	routes                         map[Route]*routeMeters
 	other                          *routeMeters // for events without a registered handler
 	deliveries, redeliveries, dead prometheus.Counter
-	overtime                       prometheus.Counter // nil without RetryFor
+	overtime                       prometheus.Counter // nil without RetryFor and OnExhausted
 	passed                         prometheus.Counter // counts skipped events; nil unless the tap skips unhandled types
 }
 
@@ -118,7 +118,7 @@ func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 		other:      m.route(sub.Name, noHandlerLabel),
 		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
 	}
-	if sub.RetryFor > 0 {
+	if sub.RetryFor > 0 || sub.OnExhausted != nil {
 		s.overtime = m.overtime.WithLabelValues(sub.Name)
 	}
 	if sub.typeFilter != nil {

@@ -66,7 +66,7 @@ func (d *delivery) keepRetrying(rec *meshtype.Record, f *invoke.Failure) {
 }
 
 func (d *delivery) countOvertime(rec *meshtype.Record) {
-	if d.spared && ledger.InOvertime(rec) {
+	if d.spared && ledger.InOvertime(rec) || ledger.FunctionFails(rec) && d.r.meters.overtime != nil {
 		d.r.meters.overtime.Inc()
 	}
 }

@@ -51,7 +51,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 		}
 		d.settle(handlers, d.failure)
 	}
-	next := d.r.slots.release(task{d, handlers}, state, called && !abandoned && d.failure == nil || d.passedOver, freeWorker)
+	next := d.r.slots.release(task{d, handlers}, state, called && !abandoned && d.failure == nil && !d.staysExhausted() || d.passedOver, freeWorker)
 	if !abandoned {
 		d.r.running.Done()
 	}
@@ -79,6 +79,9 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		d.count(attemptUncounted)
 		d.finish(handlers, settlement{answer: message.Nak})
 		return
+	case d.functionIsDue() && d.countsAsRun(f, took):
+		d.settleFunction(handlers, f, took)
+		return
 	case f != nil && f.Postponed:
 		d.undoStart(handlers)
 		d.count(attemptUncounted)
@@ -101,6 +104,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if result == storeFull {
 			if f != nil && !tried.Exhausted {
 				d.count(attemptFailed)
+				d.awaitRoom(tried)
 				d.countOvertime(tried)
 				d.logFailure(handlers, tried)
 				d.retryFromRow(handlers, tried)
@@ -176,6 +180,7 @@ func (d *delivery) currentRecord() *meshtype.Record {
 	rec.MaxRetries = d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
+		d.rememberReplay(rec)
 		rec.MaxRetries = d.r.sub.retries(&d.event) // a failure record written by an operator may lack MaxRetries
 		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
 		if rec.Generation == d.event.Generation {
@@ -216,6 +221,7 @@ func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.
 		d.keepRetrying(rec, f)
 	}
 	rec.WaitsInOutbox = d.shouldWaitInRow(rec)
+	d.makeFunctionDue(rec, f)
 	return rec
 }
 
@@ -285,6 +291,7 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	if !rec.NextRetryAt.IsZero() {
 		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.bus.Now()), 0)
 	}
+	describeFunctionRun(&o, rec)
 	return o
 }
 
@@ -323,6 +330,7 @@ func (d *delivery) retryFromRow(ctx context.Context, rec *meshtype.Record) {
 	if ledger.SurplusFailures(rec) <= 0 {
 		o.Earlier = wire.EarlierFailures(rec.Attempts)
 	}
+	describeFunctionRun(&o, rec)
 	d.waitInRow(ctx, o)
 }
 
@@ -461,6 +469,9 @@ func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outc
 // logFailure logs a failed attempt that will be retried. Repeats of the same failure are logged at debug level, and
 // summarised later.
 func (d *delivery) logFailure(ctx context.Context, rec *meshtype.Record) {
+	if ledger.FunctionIsDue(rec) && rec.OnExhausted.Failures == 0 {
+		return // the function's result tells what becomes of the event
+	}
 	level := zerolog.DebugLevel
 	if d.r.pool.flood.First(logging.Failure{
 		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID,

@@ -44,6 +44,8 @@ type Subscription struct {
 	ReadModels map[string]ReadModel       // by consumer
 	Build      *readers.Build             // the shapes of the handlers' payloads; may be nil
 
+	OnExhausted map[Route]Handler // nil unless a handler has such a function
+
 	assigned registry.Assignment // operators' changes to the subscription, as last read
 
 	members           map[Route]*shareMember // of the handlers that take turns on their pool

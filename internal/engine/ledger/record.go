@@ -28,8 +28,12 @@ func Superseded(r *meshtype.Record, attempt int, instance string) bool {
 // are left.
 func SurplusFailures(r *meshtype.Record) int { return r.RetryCount - r.RetriesBefore - r.MaxRetries }
 
-// InOvertime reports whether the event has no attempts left, and is still retried because of RetryFor.
+// InOvertime reports whether the event has no attempts left, and is still retried because of RetryFor, or because
+// its OnExhausted has failed.
 func InOvertime(r *meshtype.Record) bool {
+	if FunctionFails(r) {
+		return true
+	}
 	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.FailingSince.IsZero() && SurplusFailures(r) >= 0
 }
 

@@ -1,16 +1,18 @@
 package view
 
 import (
+	"cmp"
 	"time"
 
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/mesh/meshtype"
 )
 
-// Overtime describes a subscription's events that only its RetryFor keeps from being exhausted.
+// Overtime describes a subscription's events that only its RetryFor or a failing OnExhausted keeps from being exhausted.
 type Overtime struct {
-	Events int
-	Since  time.Time // the first failure of the oldest
+	Events    int
+	Functions int       // of these events, those whose OnExhausted fails
+	Since     time.Time // the first failure of the oldest
 }
 
 // Add counts a record, if its event is one of them.
@@ -18,8 +20,12 @@ func (o *Overtime) Add(r *meshtype.Record) {
 	if !ledger.InOvertime(r) {
 		return
 	}
-	if o.Events == 0 || r.FailingSince.Before(o.Since) {
-		o.Since = r.FailingSince
+	since := cmp.Or(r.FailingSince, r.OnExhausted.Since)
+	if o.Events == 0 || since.Before(o.Since) {
+		o.Since = since
+	}
+	if ledger.FunctionFails(r) {
+		o.Functions++
 	}
 	o.Events++
 }

@@ -55,6 +55,8 @@ var Private = sibling.Mesh.(interface {
 	Until(s mesh.Subscription, t time.Time) mesh.Subscription
 	// Around wraps each handler of s.
 	Around(s mesh.Subscription, wrap func(mesh.Handler) mesh.Handler) mesh.Subscription
+	// OnExhausted attaches fn to the handlers of s. fn finds its [sibling.LastCall] in its context. A nil fn is reported.
+	OnExhausted(s mesh.Subscription, fn mesh.Handler) mesh.Subscription
 	// MaySend asks the [sibling.HeldEvent] of d.
 	MaySend(ctx context.Context, d *mesh.Delivery[[]byte]) bool
 	// SetWaiting tells the [sibling.HeldEvent] of d.

@@ -37,6 +37,9 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
 				return errWithdrawn
 			}
+			if err := passFences(ctx, db, conn, b, fresh); err != nil {
+				return err
+			}
 			unnoted = fresh
 			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {
 				superseded := !run.Takes(&d.Event)

@@ -49,6 +49,7 @@ type DB[Tx any] struct {
 	Begin   func(context.Context) (Transaction[Tx], error) // nil if the user gave no database
 	Turn    chan struct{}                                  // semaphore of a single connection; nil for a pool
 	Explain func(error) error                              // adds the remedy to an error of Postgres
+	Before  func(context.Context, Tx) error                // runs before the function of [OnExhausted]
 
 	model  atomic.Pointer[readmodel.Model] // nil unless the consumer has outbox.OnReset
 	inbox  atomic.Pointer[string]
@@ -135,6 +136,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 					return errWithdrawn
 				}
 				if err := db.checkMark(ctx, t); err != nil {
+					return err
+				}
+				if err := db.passFence(ctx, t.AnyDriver(), n); err != nil {
 					return err
 				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {

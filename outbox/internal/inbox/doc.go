@@ -9,6 +9,8 @@
 // [DB] runs these steps on a [Transaction] of any driver. A handler that opens its own transaction takes only the
 // second step, with [Note.InsertSQL]. [BatchHandler] takes all steps for several events in one transaction.
 //
+// [OnExhausted] takes the same steps, and leaves a fence instead of its note. The protocol is in package consume.
+//
 // While Postgres is out of reach, acquiring waits. If a connection breaks before the handler runs, the event is handed
 // back. Neither costs an attempt.
 //

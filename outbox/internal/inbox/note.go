@@ -92,7 +92,7 @@ func (n Note) args(key string) []any {
 // report tells the attempt that got ctx whether its success has inserted the note, or has found one.
 func (n Note) report(ctx context.Context, inserted bool) {
 	switch attempt := sibling.RecallOf(ctx); {
-	case attempt == nil:
+	case attempt == nil, inserted && becameFence(ctx):
 	case inserted:
 		attempt.NoteEffect(n.key())
 	case n.Event.IdempotencyKey != "" && !n.byID:

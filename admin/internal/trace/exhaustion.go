@@ -1,0 +1,46 @@
+package trace
+
+import (
+	"fmt"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/text/clip"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// attemptSummary describes a run of an event's handler, or of its OnExhausted.
+func attemptSummary(number, generation int, code, message string) string {
+	attempt := fmt.Sprintf("attempt %d%s", number, generationSuffix(generation))
+	switch code {
+	case sibling.CodeOnExhaustedRan:
+		return attempt + ": OnExhausted ran" + reasonSuffix(message)
+	case sibling.CodeOnExhaustedFailed:
+		return attempt + ": OnExhausted failed" + reasonSuffix(message)
+	}
+	return attempt + " " + render.AttemptOutcome(code) + errorSuffix(code, message)
+}
+
+// functionNodes returns the latest run of a handler's OnExhausted, if it has had one since the last replay.
+func functionNodes(handler *client.TraceNode, written time.Time, rec *mesh.Record) []client.TraceNode {
+	state, due := ledger.FunctionState(rec), &rec.OnExhausted
+	if state == "" || state == sibling.ExhaustionDue && !ledger.FunctionFails(rec) || len(rec.Attempts) == 0 {
+		return nil
+	}
+	node := client.TraceNode{
+		Id: handler.Id + ":on-exhausted", RecordId: handler.RecordId, Parent: handler.Parent, Kind: client.TraceNodeHandler, Name: handler.Name + " (OnExhausted)",
+		TraceId: handler.TraceId, Tap: handler.Tap, State: stateOfStatus(outbox.StatusDispatched, false), Failures: due.Failures,
+	}
+	last := rec.Attempts[len(rec.Attempts)-1]
+	ran(&node, written, last.StartedAt, last.Duration)
+	if state == sibling.ExhaustionDue || state == sibling.ExhaustionGivenUp {
+		node.State = stateOfStatus(rec.Status, rec.Exhausted)
+		node.ErrorCode = last.ErrorCode
+		node.Error = clip.Text(last.ErrorMessage, maxErrorText)
+	}
+	return []client.TraceNode{node}
+}

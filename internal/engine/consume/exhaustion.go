@@ -1,0 +1,292 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// This file runs the function of mesh.OnExhausted and outbox.OnExhausted.
+//
+// # Protocol
+//
+// The function is the event's last attempt. Until it has ended, the record and the row say that the event is retried. So
+// whatever keeps a retry from being lost keeps the function from being lost, and an ordered event keeps its place.
+//
+//	handler's last failure ─▶ record: due ─▶ outcome ─▶ nak ─▶ record: start ─▶ function
+//	                              ▲                                                │
+//	                              ├───── error or crash: alert, and back off ──────┤
+//	  exhausted ◀── time is over ─┘                                                │
+//	  exhausted ◀───────────────────────────── nil ────────────────────────────────┤
+//	  handled   ◀─────────────── mesh.Handled, or the event has a note ────────────┘
+//
+//  1. The failure that would exhaust the event makes the function due in the record's generation.
+//  2. A delivery that finds it due records a start, and calls it in the handler's place. A start without an outcome is a
+//     crash.
+//  3. The result goes to the record, and then to the dead letter and the row, as a handler's does.
+//
+// NATS may lose the record, and a repair may raise the generation. The handler then gets the event again. So Postgres alone
+// keeps a transactional function and its handler apart:
+//
+//  4. Both first insert the event's inbox note, and so wait for each other. If the note exists, neither is called.
+//  5. Both then look for the event's fence. If there is one, neither is called, and the event is exhausted.
+//  6. Before the function commits, it turns its note into the fence. After mesh.Handled the note stays a note.
+//  7. A run removes a fence that is older than an operator's replay. The record remembers that replay, because repairs and
+//     refills raise the generation too.
+//
+// # Cases
+//
+//   - A kill before 1 repeats the handler's last attempt. A kill in 2 rolls the function back.
+//   - After a kill between the commit and 3, the next run finds the fence or the note, and only does 3.
+//   - An abandoned handler holds the note. The function waits, fails at its Timeout, and is retried. If the handler commits,
+//     the event is handled. A handler that asks for the note after the function has committed finds the fence.
+//   - NATS is lost before 3: the row sends the event again. The handler finds the fence, or has one more attempt.
+//   - NATS is lost after a replay: the fence holds, and the operator must replay again.
+//   - An operator's decision raises the generation, so the function is no longer due.
+//   - A restore of the handler's database takes the fence away together with the function's changes.
+
+const (
+	minFunctionRetryFor    = time.Hour // the function is retried for RetryFor, and at least this long
+	loggedFunctionFailures = 20        // of those that wait in the row
+)
+
+// function returns the OnExhausted of the event's handler, or nil.
+func (d *delivery) function() Handler {
+	if d.r.sub.OnExhausted == nil {
+		return nil
+	}
+	return d.r.sub.OnExhausted[d.r.sub.route(&d.event)]
+}
+
+// functionIsDue reports whether the delivery runs the function instead of the handler.
+func (d *delivery) functionIsDue() bool {
+	return d.record != nil && d.record.Generation == d.event.Generation && ledger.FunctionIsDue(d.record)
+}
+
+// rememberReplay notes an operator's replay in a copy of the record, since the next result replaces the record's status.
+func (d *delivery) rememberReplay(rec *meshtype.Record) {
+	byOperator := rec.Status == meshtype.RecordReplaying && rec.DecidedBy != ledger.ByRelay
+	if byOperator && rec.Generation > rec.OnExhausted.Replay.Generation && d.function() != nil {
+		rec.OnExhausted.Replay = sibling.Replay{Generation: rec.Generation, At: rec.UpdatedAt}
+	}
+}
+
+// withFunction returns what a run calls if its handler has a function, and the context for that.
+func (d *delivery) withFunction(ctx context.Context, handler Handler) (context.Context, Handler) {
+	fn := d.function()
+	if d.functionIsDue() {
+		due := d.record.OnExhausted
+		d.lastCall = &sibling.LastCall{Cause: &sibling.CodedError{Code: due.Code, Text: due.Message}}
+		ctx = sibling.WithLastCall(ctx, d.lastCall)
+		handler = fn
+		if fn == nil {
+			return ctx, d.missFunction
+		}
+	}
+	if fn == nil || d.r.sub.database(&d.event) == nil {
+		return ctx, handler
+	}
+	fence := &sibling.Fence{Generation: d.event.Generation}
+	if d.record != nil {
+		if replay := d.currentRecord().OnExhausted.Replay; replay.Generation > 0 {
+			fence.ReplayedIn = replay.Generation
+			fence.ReplayedAt = time.Now().Add(replay.At.Sub(d.r.bus.Now()))
+		}
+	}
+	return sibling.WithFence(ctx, fence), handler
+}
+
+// missFunction stands in for a function that only other processes have, as during a deploy.
+func (d *delivery) missFunction(context.Context, Call) error {
+	return fmt.Errorf("process %s has no OnExhausted for this event", d.r.bus.Instance)
+}
+
+// staysExhausted reports whether a run that has succeeded was the function's, and has not handled the event.
+func (d *delivery) staysExhausted() bool { return d.lastCall != nil && !d.lastCall.Handled }
+
+// makeFunctionDue plans the function's run, if the handler's failure f has exhausted rec.
+func (d *delivery) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
+	rec.OnExhausted = sibling.Exhaustion{Replay: rec.OnExhausted.Replay}
+	if !rec.Exhausted || d.function() == nil || d.clash.Load() != nil {
+		return
+	}
+	switch f.Code {
+	case sibling.CodeCommittedEarly, sibling.CodeExhaustedBefore, event.CodeTooLarge:
+		return
+	}
+	rec.OnExhausted = sibling.Exhaustion{
+		State: sibling.ExhaustionDue, Generation: rec.Generation, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay,
+	}
+	rec.Exhausted = false
+	rec.NextRetryAt = rec.UpdatedAt
+	rec.WaitsInOutbox = false
+}
+
+// awaitRoom delays the event of a record that could not be stored. Without the record, its next run is the handler's.
+func (d *delivery) awaitRoom(rec *meshtype.Record) {
+	if ledger.FunctionIsDue(rec) {
+		rec.NextRetryAt = rec.UpdatedAt.Add(d.r.sub.Backoff.Cap)
+		d.r.meters.overtime.Inc()
+	}
+}
+
+// startsAsSuspect reports whether the function's latest run has crashed, and may do so again.
+func (d *delivery) startsAsSuspect() bool { return d.functionIsDue() && d.record.OnExhausted.Crashed }
+
+func functionCrash() *invoke.Failure {
+	return invoke.Failed(event.CodeCrashLoop, "it was started and never finished: it may kill its process")
+}
+
+// countsAsRun reports whether the function's result is final or a failure. A wait of its own or for a hung handler is a
+// failure, because it must not delay the alert.
+func (d *delivery) countsAsRun(f *invoke.Failure, took time.Duration) bool {
+	return f == nil || !f.Postponed || isPlanned(f) || f.NotCalled && took >= d.r.sub.Timeout
+}
+
+// settleFunction is [delivery.settle] for a run of the function.
+func (d *delivery) settleFunction(handlers context.Context, f *invoke.Failure, took time.Duration) {
+	if d.ordered != nil {
+		d.ordered.postponed.Store(false)
+	}
+	for stored := false; !stored; {
+		rec := d.recordAfterFunction(f, took)
+		switch d.storeRecord(handlers, rec) {
+		case storeCancelled:
+			d.r.slots.forget(d)
+			return
+		case storeDone, storeFull:
+			d.record = rec
+			stored = true
+		case storeConflict:
+			if !d.followOtherDelivery(handlers, f) {
+				return
+			}
+		}
+	}
+	reachFaultPoint("recorded")
+	switch rec := d.record; {
+	case rec.Status == meshtype.RecordDispatched:
+		d.count(attemptSucceeded)
+		d.finish(handlers, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
+	case rec.Exhausted:
+		d.count(attemptDead)
+		d.deadLetter(handlers)
+	default:
+		d.count(attemptFailed)
+		d.countOvertime(rec)
+		d.logFailure(handlers, rec)
+		d.retry(handlers)
+	}
+}
+
+// followOtherDelivery reads a record that somebody else has changed. It reports whether this run's result still counts,
+// and otherwise answers the message.
+func (d *delivery) followOtherDelivery(handlers context.Context, f *invoke.Failure) bool {
+	if !d.loadRecord(handlers) {
+		return false
+	}
+	if d.functionIsDue() && (f == nil || ledger.LastAttempt(d.record) < d.attempt) {
+		d.attempt = max(d.attempt, ledger.LastAttempt(d.record)+1)
+		return true
+	}
+	d.count(attemptUncounted)
+	if !d.applyRecord(handlers) {
+		d.putBack(handlers)
+	}
+	return false
+}
+
+// recordAfterFunction returns the failure record as it is after this run of the function.
+func (d *delivery) recordAfterFunction(f *invoke.Failure, took time.Duration) *meshtype.Record {
+	rec := d.currentRecord()
+	due := &rec.OnExhausted
+	run := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
+	if f == nil {
+		run.ErrorMessage = bounds.Clip(cmp.Or(d.lastCall.Note, d.note), bounds.MaxErrorText)
+	}
+	switch {
+	case f == nil && d.lastCall.Handled:
+		ledger.Conclude(rec, run, nil, d.r.sub.Backoff)
+		due.State = sibling.ExhaustionDealtWith
+	case f == nil:
+		run.ErrorCode = sibling.CodeOnExhaustedRan
+		ledger.ConcludeFunction(rec, run, due.Code, due.Message, time.Time{})
+		due.State = sibling.ExhaustionRan
+	default:
+		d.countFunctionFailure(rec, run, f)
+	}
+	if due.State != sibling.ExhaustionDue {
+		due.Message = ""
+	}
+	rec.WaitsInOutbox = d.shouldWaitInRow(rec)
+	return rec
+}
+
+// countFunctionFailure adds a failed run to rec, and plans the next one if there is time left.
+func (d *delivery) countFunctionFailure(rec *meshtype.Record, run meshtype.Attempt, f *invoke.Failure) {
+	due := &rec.OnExhausted
+	due.Since = cmp.Or(due.Since, rec.UpdatedAt)
+	due.Failures++
+	due.Crashed = f.Code == event.CodeCrashLoop
+	rec.RetryCount++
+	rec.RetriesBefore++ // after a replay, the handler has the attempts that it has left
+
+	run.ErrorCode = sibling.CodeOnExhaustedFailed
+	run.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)
+	if clash := d.clash.Load(); clash != nil {
+		rec.ClashesWith = clash.earlier
+	}
+	if f.Code == action.CodeClash || f.Code == sibling.CodeCommittedEarly {
+		run.ErrorCode = f.Code // a replay looks for it
+	}
+
+	limit := max(d.r.sub.RetryFor, minFunctionRetryFor)
+	if d.function() == nil {
+		limit = d.r.sub.AwaitHandler
+	}
+	var next time.Time
+	switch {
+	case f.Permanent || rec.UpdatedAt.Sub(due.Since) >= limit:
+		due.State = sibling.ExhaustionGivenUp
+	case f.Delay >= 0:
+		next = rec.UpdatedAt.Add(f.Delay)
+	default:
+		next = rec.UpdatedAt.Add(d.r.sub.Backoff.Delay(due.Failures))
+	}
+	both := fmt.Sprintf("OnExhausted failed: %s; the handler had failed with %s: %s", summary(f.Text), due.Code, summary(due.Message))
+	ledger.ConcludeFunction(rec, run, run.ErrorCode, both, next)
+	if d.source() != "" {
+		rec.Attempts = rec.Attempts[max(len(rec.Attempts)-attemptsKeptInOutage-1, 0):]
+	}
+}
+
+// summary shortens an error's text, so that two fit into one. The attempts keep the stacks of panics.
+func summary(text string) string {
+	text, _, _ = strings.Cut(text, "\ngoroutine ")
+	return bounds.Clip(text, bounds.MaxErrorText*2/5)
+}
+
+// describeFunctionRun lets the delivery log have the run's own result, while the row gets the event's error. The relay logs
+// the Earlier attempts first, and keeps one entry for each number.
+func describeFunctionRun(o *wire.Outcome, rec *meshtype.Record) {
+	due := &rec.OnExhausted
+	switch {
+	case due.State == "" || due.Generation != rec.Generation || o.Succeeded():
+	case due.State == sibling.ExhaustionDue && due.Failures == 0: // the last attempt is the handler's
+	case o.Counted && due.Failures > loggedFunctionFailures:
+		o.Earlier = nil
+	default:
+		o.Earlier = wire.EarlierFailures(rec.Attempts)
+	}
+}
