@@ -3,8 +3,11 @@
 package admin_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -102,5 +105,29 @@ func TestTreeCrossesOutboxes(t *testing.T) {
 	silent := slices.IndexFunc(partial.Asked, func(o client.OutboxAnswer) bool { return !o.Answered })
 	if silent < 0 || !slices.Contains(partial.Incomplete, "outbox "+partial.Asked[silent].Name) {
 		t.Errorf("got asked %+v, incomplete %q; want both to name the stopped outbox", partial.Asked, partial.Incomplete)
+	}
+}
+
+func TestTraceShowsTheRunOfOnExhausted(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	handler := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("no such address"))
+	})
+	env.Handle(mesh.OnExhausted(handler, func(_ context.Context, d mesh.Delivery[[]byte], _ error) error {
+		if d.Attempt == 2 {
+			return errors.New("the mail is down")
+		}
+		return nil
+	}))
+	env.Relay(outbox.RelayConfig{})
+	env.Write(stepEvent("shipping", "order.placed", "O-1"))
+	s.awaitTree("/trace/O-1/tree", "request exhausted", ".order.placed", "..shipping (OnExhausted) handled", "..shipping exhausted")
+	timeline := string(s.ask("GET", base+"/trace/O-1", "").body)
+	for _, want := range []string{"attempt 1 failed: handler_error", "attempt 2: OnExhausted failed: the mail is down", "attempt 3: OnExhausted ran"} {
+		if !strings.Contains(timeline, want) {
+			t.Errorf("no %q in %s", want, timeline)
+		}
 	}
 }

@@ -42,3 +42,23 @@ func Shipping(box outbox.Client[pgx.Tx]) mesh.Subscription {
 			return err
 		})
 }
+
+// OrderFailed tells the customer of an order that will not be shipped.
+var OrderFailed = mesh.Topic[string]{Type: "order.failed", AggregateType: "order"}
+
+func ShipOrFail(box outbox.Client[pgx.Tx], ship func(context.Context, pgx.Tx, mesh.Delivery[Order]) error) mesh.Subscription {
+	shipping := outbox.Handle(box, OrderPaid.Subscriber("shipping", mesh.FromNow), ship)
+	return outbox.OnExhausted(shipping,
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte], cause error) error {
+			tag, err := tx.Exec(ctx, `update orders set status = 'failed'
+				where id = $1 and status <> 'cancelled'`, d.AggregateID)
+			if err != nil {
+				return err
+			}
+			if tag.RowsAffected() == 0 {
+				return mesh.Handled("the order was cancelled") // no operator is needed
+			}
+			_, err = box.Publish(ctx, tx, OrderFailed.New(d.AggregateID, cause.Error()))
+			return err
+		})
+}

@@ -8,7 +8,6 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,10 +24,11 @@ func attemptSummary(number, generation int, code, message string) string {
 	return attempt + " " + render.AttemptOutcome(code) + errorSuffix(code, message)
 }
 
-// functionNodes returns the latest run of a handler's OnExhausted, if it has had one since the last replay.
+// functionNodes returns the successful run of a handler's OnExhausted since the last replay, if any. The handler's own error
+// tells of a failed run.
 func functionNodes(handler *client.TraceNode, written time.Time, rec *mesh.Record) []client.TraceNode {
 	state, due := ledger.FunctionState(rec), &rec.OnExhausted
-	if state == "" || state == sibling.ExhaustionDue && !ledger.FunctionFails(rec) || len(rec.Attempts) == 0 {
+	if state != sibling.ExhaustionRan && state != sibling.ExhaustionDealtWith || len(rec.Attempts) == 0 {
 		return nil
 	}
 	node := client.TraceNode{
@@ -37,10 +37,5 @@ func functionNodes(handler *client.TraceNode, written time.Time, rec *mesh.Recor
 	}
 	last := rec.Attempts[len(rec.Attempts)-1]
 	ran(&node, written, last.StartedAt, last.Duration)
-	if state == sibling.ExhaustionDue || state == sibling.ExhaustionGivenUp {
-		node.State = stateOfStatus(rec.Status, rec.Exhausted)
-		node.ErrorCode = last.ErrorCode
-		node.Error = clip.Text(last.ErrorMessage, maxErrorText)
-	}
 	return []client.TraceNode{node}
 }

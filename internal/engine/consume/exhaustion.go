@@ -277,8 +277,8 @@ func summary(text string) string {
 	return bounds.Clip(text, bounds.MaxErrorText*2/5)
 }
 
-// describeFunctionRun lets the delivery log have the run's own result, while the row gets the event's error. The relay logs
-// the Earlier attempts first, and keeps one entry for each number.
+// describeFunctionRun lets the delivery log have the run's own result, while the row gets the event's error. See
+// [wire.Outcome.InEarlier].
 func describeFunctionRun(o *wire.Outcome, rec *meshtype.Record) {
 	due := &rec.OnExhausted
 	switch {

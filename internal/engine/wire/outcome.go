@@ -260,3 +260,10 @@ const HeaderRoom = 1 << 10
 
 // KeptAttempts is how many of the latest attempts a failure record keeps.
 const KeptAttempts = 20
+
+// InEarlier reports whether Earlier ends with the outcome's own attempt. That attempt is a run of OnExhausted, whose result
+// differs from the event's error.
+func (o *Outcome) InEarlier() bool {
+	n := len(o.Earlier)
+	return n > 0 && !o.Succeeded() && o.Earlier[n-1].Generation == o.Generation && o.Earlier[n-1].Number == o.Attempt
+}

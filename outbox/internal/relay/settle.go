@@ -215,7 +215,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			for j := range o.Earlier {
 				failed.addEarlier(o.EventID, &o.Earlier[j])
 			}
-			if !o.Postponed && (!o.Succeeded() || o.Message != "") {
+			if !o.Postponed && (!o.Succeeded() || o.Message != "") && !o.InEarlier() {
 				failed.add(o, instance)
 			}
 			if at, twice := last[o.EventID]; !twice {
