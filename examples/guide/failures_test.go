@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/outboxtest"
 )
 
 func TestOrderThatCannotBeShippedFails(t *testing.T) {
@@ -27,15 +28,15 @@ func TestOrderThatCannotBeShippedFails(t *testing.T) {
 	}))
 	_, err := s.Pool.Exec(t.Context(), `insert into orders values ('O-1', 'ada', 1, 'placed'), ('O-2', 'bob', 1, 'cancelled')`)
 	s.check(err)
-	s.Publish(OrderPaid.New("O-1", order))
-	s.Publish(OrderPaid.New("O-2", Order{ID: "O-2"}))
+	outboxtest.Publish(s.Env, OrderPaid, "O-1", order)
+	outboxtest.Publish(s.Env, OrderPaid, "O-2", Order{ID: "O-2"})
 	s.Settle()
 	const statuses = `select string_agg(status, ' ' order by id) from orders`
 	s.want(statuses, "failed cancelled")
 	if got := told.Load(); got != "O-1: no such address" {
 		t.Errorf("the customer was told %v", got)
 	}
-	failed := s.RequireEvent(outbox.Filter{Statuses: []string{outbox.StatusFailed}})
+	failed := s.RequireEvent(outbox.Filter{Status: outbox.StatusFailed})
 	s.RequireExhausted(failed.ID, "no such address")
 	s.RequireDeadLetters(1, "shipping")
 

@@ -61,7 +61,7 @@ var changes = []change{
 	{anyOf{unowned}, anyOf{sent}, same, "the relay finds that a handover was lost (reopenUnownedRows)"},
 	{waiting, anyOf{lost}, sameOrRaised, "the relay suspects a lost effect or outcome (deliverAgain)"},
 	{failing, anyOf{lost}, raised, "the relay suspects that a retry's effect was lost (deliverAgain)"},
-	{anyOf{handled, sent, retryInStream}, anyOf{unsent}, raised, "the relay repairs a restored subscriber (reopenLostRows)"},
+	{anyOf{handled, sent, retryInStream, exhausted}, anyOf{unsent}, raised, "the relay repairs a restored subscriber (reopenLostRows)"},
 
 	// Decisions. The relay also makes these changes: for an operator whose process died, in a repair, and in a rebuild.
 	{unsettled.or(skipped), anyOf{unsent}, raised, "an operator replays (applyRecords)"},

@@ -165,6 +165,7 @@ func (d *delivery) due(ctx context.Context) bool {
 		return false
 	}
 	d.replayInPlace()
+	d.carryFunctionOver()
 	return !d.applyRecord(ctx)
 }
 
@@ -401,7 +402,11 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 			return false
 		}
 		d.releasePermit() // an event suspected of crashes must not use up the Limit while it waits to run
-		if !d.loadRecord(ctx) || d.applyRecord(ctx) {
+		if !d.loadRecord(ctx) {
+			return false
+		}
+		d.carryFunctionOver()
+		if d.applyRecord(ctx) {
 			return false
 		}
 	}

@@ -36,8 +36,8 @@ import (
 //     crash.
 //  3. The result goes to the record, and then to the dead letter and the row, as a handler's does.
 //
-// NATS may lose the record, and a repair may raise the generation. The handler then gets the event again. So Postgres alone
-// keeps a transactional function and its handler apart:
+// NATS may lose the record. The handler then gets the event again. So Postgres alone keeps a transactional function and its
+// handler apart:
 //
 //  4. Both first insert the event's inbox note, and so wait for each other. If the note exists, neither is called.
 //  5. Both then look for the event's fence. If there is one, neither is called, and the event is exhausted.
@@ -54,7 +54,8 @@ import (
 //   - NATS is lost before 3: the row sends the event again. The handler finds the fence, or has one more attempt.
 //   - NATS is lost after a replay: the fence holds, and the operator must replay again.
 //   - An operator's decision raises the generation, so the function is no longer due.
-//   - A restore of the handler's database takes the fence away together with the function's changes.
+//   - A restore of the handler's database takes the fence away together with the function's changes. The repair sends the
+//     event in a new generation, in which the function is due again.
 
 const (
 	minFunctionRetryFor    = time.Hour // the function is retried for RetryFor, and at least this long
@@ -72,6 +73,27 @@ func (d *delivery) function() Handler {
 // functionIsDue reports whether the delivery runs the function instead of the handler.
 func (d *delivery) functionIsDue() bool {
 	return d.record != nil && d.record.Generation == d.event.Generation && ledger.FunctionIsDue(d.record)
+}
+
+// carryFunctionOver makes the function due in the generation in which a repair has sent its event again. The start of its
+// run stores that. A refill asks for the handler.
+func (d *delivery) carryFunctionOver() {
+	if d.record == nil || d.record.Generation >= d.event.Generation || d.function() == nil || d.isRefill() {
+		return
+	}
+	ran := ledger.FunctionRan(d.record)
+	if !ran && !ledger.FunctionIsDue(d.record) {
+		return
+	}
+	rec := d.currentRecord()
+	if ran {
+		rec.OnExhausted = sibling.Exhaustion{State: sibling.ExhaustionDue, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay}
+	}
+	rec.OnExhausted.Generation = rec.Generation
+	rec.Exhausted = false
+	rec.WaitsInOutbox = false
+	rec.NextRetryAt = rec.UpdatedAt
+	d.record = rec
 }
 
 // rememberReplay notes an operator's replay in a copy of the record, since the next result replaces the record's status.

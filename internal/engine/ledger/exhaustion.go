@@ -24,6 +24,11 @@ func FunctionIsDue(r *meshtype.Record) bool {
 	return FunctionState(r) == sibling.ExhaustionDue && r.Status == meshtype.RecordFailed && !r.Exhausted
 }
 
+// FunctionRan reports whether OnExhausted has succeeded, and has left the event exhausted.
+func FunctionRan(r *meshtype.Record) bool {
+	return FunctionState(r) == sibling.ExhaustionRan && r.Exhausted
+}
+
 // FunctionFails reports whether OnExhausted has failed, and is retried.
 func FunctionFails(r *meshtype.Record) bool { return FunctionIsDue(r) && r.OnExhausted.Failures > 0 }
 

@@ -16,5 +16,7 @@
 //	ForReopening    a restore of a subscriber's data    stays           stays             row
 //	ForRedelivery   a loss in the outbox's database     stays           stays             row
 //
+// The last two rules do send an exhausted event again if the effect of its OnExhausted may be lost.
+//
 // Changes that look at only the row or only the record, such as a handover, need no rule: they add one.
 package generation

@@ -1,6 +1,7 @@
 package generation
 
 import (
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -43,16 +44,19 @@ type Lost struct {
 	Status        string
 	Transactional bool // the inbox drops the event if its effect has survived
 	Ordered       bool
+	FunctionRan   bool // the event is exhausted, and its OnExhausted has had an effect
 }
 
 // ForReopening returns the generation in which a row becomes pending again. An unsettled row still has its message, so
 // only an ordered owner needs it again, behind the lost events. Unlike a refill, a repair leaves an exhausted event
-// alone, since it had no effect to lose.
+// alone, since it had no effect to lose, unless its OnExhausted has run.
 func ForReopening(row Lost, rec *mesh.Record) (next int, reopen bool) {
 	needsMessage := row.Status == "dispatched" || row.Ordered
 	switch {
 	case row.Status == store.StatusPending: // already reopened
 		return 0, false
+	case row.FunctionRan: // a later generation is an operator's decision
+		return row.Generation + 1, rec == nil || rec.Generation <= row.Generation
 	case rec == nil || rec.Generation < row.Generation:
 		return row.Generation + 1, needsMessage
 	case store.HandlerSucceeded(rec): // the row may not show the success yet
@@ -94,6 +98,9 @@ func ForRedelivery(row Suspect, rec *mesh.Record) (next int, action Action) {
 		return max(row.Generation, row.SucceededIn) + 1, Redeliver
 	case store.HandlerSucceeded(rec): // the relay replays it by [ForDecision] instead, which renews its retries
 		return 0, Leave
+	case ledger.FunctionRan(rec) && rec.Generation >= row.Generation && (!row.Exhausted || rec.Generation > row.Generation):
+		// The row has not seen the run of OnExhausted, so the database may lack its effect.
+		return rec.Generation + 1, Redeliver
 	case rec.Status == mesh.RecordStarted, rec.Generation == row.Generation && row.Succeeded:
 		// A run has started with an unknown result, or its success may be lost.
 		return max(row.Generation, rec.Generation) + 1, Redeliver

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -103,9 +104,12 @@ func isSameRepair(stored, l *marks.Loss) bool {
 }
 
 // countReopened counts the unsettled rows of consumer $1 from seq $2 to $3 that have been sent again: those that wait,
-// and those that were exhausted in the last $4 seconds.
+// and those that were exhausted in the last $4 seconds. A row for which only OnExhausted has run again is repaired.
 const countReopened = `
-select count(*) filter (where not exhausted), count(*) filter (where exhausted and o.updated_at > now() - $4::float8 * interval '1 s')
+select count(*) filter (where not exhausted), count(*) filter (where exhausted and o.updated_at > now() - $4::float8 * interval '1 s'
+	and not (` + functionRan + ` and not exists (
+		select from {{schema}}.outbox_attempt a where (a.event_id, a.generation) = (o.id, o.generation)
+			and a.error_code not in ('` + sibling.CodeOnExhaustedRan + `', '` + sibling.CodeOnExhaustedFailed + `'))))
 from unnest(array['pending', 'dispatching', 'failed', 'replay', 'retry', 'republish', 'redeliver', 'held']) t (status), lateral (
 	select o.*, o.tracked_status = 'failed' and o.next_retry_at is null as exhausted from {{schema}}.outbox o
 	where o.tracked_status = t.status and (o.consumer, o.seq) >= ($1::text, $2) and (o.consumer, o.seq) <= ($1::text, $3)

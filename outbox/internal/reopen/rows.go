@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
@@ -31,13 +32,14 @@ type lostRow struct {
 	Status        string // pending if an earlier session has reopened it
 	Transactional bool   // its handler notes the event in the inbox
 	Resent        bool   // see [resent]
+	FunctionRan   bool   // see [functionRan]
 	Copy          bool   // it is a subscriber's copy of a published event
 }
 
 // wasReopened reports whether the row is already being sent again, and so counts in the report. An earlier session may
 // have reopened it, or an earlier repair that was still running when the database was restored again.
 func (row lostRow) wasReopened(l *marks.Loss) bool {
-	return row.Status == store.StatusPending || row.Resent || l.Interrupts && row.Generation > 0 && row.Status != "dispatched"
+	return row.Status == store.StatusPending || row.Resent || l.Interrupts && row.Generation > 0 && row.Status != "dispatched" && !row.FunctionRan
 }
 
 // inStream is the SQL condition that row o has a message in the stream, which its owner has yet to ack.
@@ -47,6 +49,10 @@ const inStream = `(o.status = 'dispatching' and coalesce(o.tracked_status, 'disp
 // That happens to an unordered owner, which gets events during its scan.
 const resent = `(o.generation > 0 and o.status in ('pending', 'dispatching', 'failed') and o.updated_at >= now() - $8::float8 * interval '1 s')`
 
+// functionRan is the SQL condition that row o is exhausted, and that its last attempt was a successful run of OnExhausted.
+const functionRan = `(o.status = 'failed' and o.next_retry_at is null and (select true from {{schema}}.outbox_attempt a
+	where (a.event_id, a.generation, a.attempt) = (o.id, o.generation, o.attempt) and a.error_code = '` + sibling.CodeOnExhaustedRan + `') is true)`
+
 // selectLostRows finds the lost rows among the next $3 rows of consumer $1 after seq $2. It scans by seq, because no index
 // covers settled_at. $4 is marks.Reader.Types. The lost period began $5 seconds ago, and ended $6 seconds ago, at time $7.
 //
@@ -54,8 +60,9 @@ const resent = `(o.generation > 0 and o.status in ('pending', 'dispatching', 'fa
 // A row without an attempt does not count: an operator has settled it, so it had no effect.
 const selectLostRows = `
 select coalesce(max(o.seq), 0), count(*) = $3::int, coalesce(json_agg(json_build_object('Seq', o.seq, 'ID', o.id, 'Generation', o.generation,
-		'Status', o.status, 'Transactional', transactional, 'Resent', ` + resent + `, 'Copy', not ` + store.IsWritten + `) order by o.seq)
+		'Status', o.status, 'Transactional', transactional, 'Resent', ` + resent + `, 'FunctionRan', ` + functionRan + `, 'Copy', not ` + store.IsWritten + `) order by o.seq)
 	filter (where ` + inStream + ` or ` + resent + ` or o.tracked_status = 'pending' and o.generation > 0 and o.published_at is not null
+		or transactional and ` + functionRan + ` and o.updated_at >= now() - $5::float8 * interval '1 s' and o.started_at <= $7
 		or transactional and o.status = 'dispatched' and o.attempt > 0 and o.unowned is not true and o.content_type <> '` + mesh.ErasedContentType + `'
 			and o.settled_at >= now() - $5::float8 * interval '1 s' and (o.settled_at <= now() - $6::float8 * interval '1 s' or o.started_at <= $7)), '[]')
 from (select * from {{schema}}.outbox o where (o.consumer, o.seq) > ($1::text, $2) and o.consumer <= $1::text order by o.consumer, o.seq limit $3::int) o,
@@ -107,7 +114,7 @@ with reopened as (
 		attempt = case when o.status = 'dispatched' then 0 else o.attempt end, retry_count = case when o.status = 'dispatched' then 0 else o.retry_count end,
 		next_retry_at = null, settled_at = null, updated_at = now()
 	from unnest($1::bigint[], $2::int[], $3::int[], $4::bool[]) u (seq, generation, next, transactional)
-	where o.seq = u.seq and case when o.generation = u.generation then o.status = 'dispatched' and u.transactional or ` + inStream + ` end
+	where o.seq = u.seq and case when o.generation = u.generation then (o.status = 'dispatched' or ` + functionRan + `) and u.transactional or ` + inStream + ` end
 	returning o.seq
 )
 select array(select seq from reopened order by seq)`
@@ -130,7 +137,7 @@ func (r *Repairer) reopenRows(ctx context.Context, owner string, ordered bool, r
 	var generations, next []int
 	var transactional []bool
 	for i, row := range rows {
-		lost := generation.Lost{Generation: row.Generation, Status: row.Status, Transactional: row.Transactional, Ordered: ordered}
+		lost := generation.Lost{Generation: row.Generation, Status: row.Status, Transactional: row.Transactional, Ordered: ordered, FunctionRan: row.FunctionRan}
 		if raised, reopen := generation.ForReopening(lost, records[i].Record); reopen {
 			seqs = append(seqs, row.Seq)
 			generations = append(generations, row.Generation)

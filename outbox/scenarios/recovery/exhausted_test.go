@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -66,4 +67,68 @@ func TestOnExhaustedOutlastsAWipedStore(t *testing.T) {
 			t.Errorf("%s has the effects %q", w.Row.IdempotencyKey, got)
 		}
 	}
+}
+
+func TestRepairBringsBackWhatOnExhaustedDid(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		var calls atomic.Int64
+		handler := outbox.Handle(outbox.New(s.billing.Pool), charged, func(context.Context, pgx.Tx, mesh.Delivery[int]) error {
+			calls.Add(1)
+			return mesh.Permanent(errors.New("no such card"))
+		})
+		sub := outbox.OnExhausted(handler, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte], cause error) error {
+			_, err := tx.Exec(ctx, `insert into entry (n) select $1::text::int where $2 = 'no such card'`, string(d.Data), cause.Error())
+			return err
+		})
+		exhausted := func() bool {
+			return scan[int](s.t, s.shop, `select count(*) from mesh.outbox where status = 'failed' and next_retry_at is null and error_message = 'no such card'`) == s.written
+		}
+		exhaust := func() {
+			s.write(s.shop, 1)
+			meshtest.Await(s.t, "the exhaustion", exhausted)
+			time.Sleep(3 * time.Second)
+		}
+		stop := s.start(sub)
+		exhaust()
+		s.backUp()
+		exhaust()
+		stop()
+		s.restore()
+		s.recover(repair.Options{})
+		s.start(sub)
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Fatalf("got %+v, want a complete repair", got)
+		}
+		meshtest.Await(s.t, "the exhaustions", exhausted)
+		if got := scan[string](s.t, s.billing, `select string_agg(n::text, ' ' order by n) from entry`); got != "1 2" || calls.Load() != 2 {
+			s.t.Errorf("the entries are %q, after %d calls of the handler", got, calls.Load())
+		}
+	})
+}
+
+func TestRelayBringsBackWhatOnExhaustedDidInItsOwnDatabase(t *testing.T) {
+	t.Parallel()
+	r := fixture.NewRestorable(t)
+	handler := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("no such address"))
+	})
+	sub := outbox.OnExhausted(handler, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte], _ error) error {
+		return fixture.Effect(ctx, tx, d)
+	})
+	ids := r.PublishAndStop(sub)
+	exhaustAll := func() {
+		_, stopRelay := r.Relay(outbox.RelayConfig{})
+		_, stop := r.Handle(sub)
+		meshtest.Await(t, "the exhaustions", func() bool {
+			return scan[int](t, r.Env, `select count(*) from mesh.outbox where status = 'failed' and next_retry_at is null`) == len(ids)
+		})
+		stop()
+		stopRelay()
+		r.RequireEffects(ids)
+	}
+	r.BackUp()
+	exhaustAll()
+	r.Restore()
+	exhaustAll()
 }
