@@ -114,7 +114,7 @@ func (w *world) skipMetRun(r *reader, row client.Event) bool {
 
 // lift ends the skips of a mark, or of all marks, because an operator may have overruled them.
 func (w *world) lift(consumer, mark string) {
-	w.noteParcelReplay(consumer, mark)
+	w.noteCrateReplay(consumer, mark)
 	state := stateOf[decisionState](w)
 	state.standing = filter(state.standing, func(d decision) bool { return d.edited || d.consumer != consumer || d.mark != mark && mark != anyMark })
 }

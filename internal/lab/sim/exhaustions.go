@@ -18,54 +18,54 @@ import (
 	"jetmesh/outbox"
 )
 
-// exhaustions adds a transactional handler with an OnExhausted. Each line writes a parcel that fails, and a second one of
+// exhaustions adds a transactional handler with an OnExhausted. Each line writes a crate that fails, and a second one of
 // the same aggregate. Its rules:
 //
 //   - both: only an operator's replay lets the handler or the function take effect after the function, and nothing does after
 //     the handler.
 //   - untold: the function has taken effect for each event that its handler's failure has exhausted.
-//   - order: in an ordered subscriber, the second parcel waits for the first one's function.
+//   - order: in an ordered subscriber, the second crate waits for the first one's function.
 var exhaustions = feature{
 	name: "exhaustions", needs: []string{"failures"},
-	settings: map[string]string{"parcels": "unordered unordered ordered hold"},
-	ops:      []op{{"parcel {new} fails={poison|once|fail|hang} then={|flaky|deal}", 5, writeParcels}},
+	settings: map[string]string{"crates": "unordered unordered ordered hold"},
+	ops:      []op{{"crate {new} fails={poison|once|fail|hang} then={|flaky|deal}", 5, writeCrates}},
 	words: map[string]string{
-		"steps-parcel": "handler:record handler:record handler:commit handler:commit handler:outcome handler:letter handler:ack relay:commit",
+		"steps-crate": "handler:record handler:record handler:commit handler:commit handler:outcome handler:letter handler:ack relay:commit",
 	},
-	next: map[string]string{"parcel": "replay replay-letter skip mark-failed"},
+	next: map[string]string{"crate": "replay replay-letter skip mark-failed"},
 	booted: func(w *world) {
-		const create = `create table fate (n serial, event text not null, mark text not null, second bool not null, what text not null)`
+		const create = `create table crate_effect (n serial, event text not null, mark text not null, second bool not null, what text not null)`
 		must(w.database(w.settings["home"]).pool.Exec(call(), create))
 	},
-	subscriptions: parcelSubscriptions,
-	safety:        checkFates,
-	atRest:        checkExhaustedParcels,
+	subscriptions: crateSubscriptions,
+	safety:        checkCrateEffects,
+	atRest:        checkExhaustedCrates,
 }
 
-type parcel struct {
+type crate struct {
 	Mark, Fails, Then string
 	Second            bool
 }
 
-var parcels = mesh.Route[parcel]{Consumer: "parcels", Type: "parcel.ordered", AggregateType: "parcel"}
+var crates = mesh.Route[crate]{Consumer: "crates", Type: "crate.ordered", AggregateType: "crate"}
 
-const parcelTimeout = time.Second
+const crateTimeout = time.Second
 
-// A fate is a commit of the handler or of its function.
-type fate struct {
+// A crateEffect is a commit of the handler or of its function.
+type crateEffect struct {
 	Event, Mark string
 	Second      bool
 	What        string // shipped, failed or dealt
 }
 
-type parcelState struct {
+type crateState struct {
 	sync.Mutex
 	calls   map[[2]string]int // by event and callee
 	replays []string          // the marks that operators may have replayed, once for each try
 }
 
 // call counts a call, and returns the number of earlier ones.
-func (s *parcelState) call(eventID, callee string) int {
+func (s *crateState) call(eventID, callee string) int {
 	s.Lock()
 	defer s.Unlock()
 	if s.calls == nil {
@@ -75,53 +75,53 @@ func (s *parcelState) call(eventID, callee string) int {
 	return s.calls[[2]string{eventID, callee}] - 1
 }
 
-func (w *world) noteParcelReplay(consumer, mark string) {
-	if state := stateOf[parcelState](w); consumer == parcels.Consumer {
+func (w *world) noteCrateReplay(consumer, mark string) {
+	if state := stateOf[crateState](w); consumer == crates.Consumer {
 		state.replays = append(state.replays, mark)
 	}
 }
 
-func (w *world) parcelReplays(mark string) int {
-	return len(filter(stateOf[parcelState](w).replays, func(m string) bool { return m == mark || m == anyMark }))
+func (w *world) crateReplays(mark string) int {
+	return len(filter(stateOf[crateState](w).replays, func(m string) bool { return m == mark || m == anyMark }))
 }
 
-func writeParcels(w *world, l line) bool {
+func writeCrates(w *world, l line) bool {
 	mark := l.target()
 	return w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
-		first, second := parcel{Mark: mark, Fails: l.arg("fails"), Then: l.arg("then")}, parcel{Mark: mark, Second: true}
-		_, err := outbox.Write(mesh.WithTraceID(ctx, mark), tx, parcels.New(mark, first), parcels.New(mark, second))
+		first, second := crate{Mark: mark, Fails: l.arg("fails"), Then: l.arg("then")}, crate{Mark: mark, Second: true}
+		_, err := outbox.New(nil).Write(mesh.WithTraceID(ctx, mark), tx, crates.New(mark, first), crates.New(mark, second))
 		return err
 	}, func() {})
 }
 
-const insertFate = `insert into fate (event, mark, second, what) values ($1, $2, $3, $4)`
+const insertCrateEffect = `insert into crate_effect (event, mark, second, what) values ($1, $2, $3, $4)`
 
-func parcelSubscriptions(w *world, i *instance) []mesh.Subscription {
+func crateSubscriptions(w *world, i *instance) []mesh.Subscription {
 	var s mesh.Subscription
 	if i.settings["driver"] == "sql" {
-		s = shipParcels(i, outbox.NewSQL(stdlib.OpenDBFromPool(i.home())), func(ctx context.Context, tx *sql.Tx, args ...any) error {
-			_, err := tx.ExecContext(ctx, insertFate, args...)
+		s = shipCrates(i, outbox.NewSQL(stdlib.OpenDBFromPool(i.home())), func(ctx context.Context, tx *sql.Tx, args ...any) error {
+			_, err := tx.ExecContext(ctx, insertCrateEffect, args...)
 			return err
 		})
 	} else {
-		s = shipParcels(i, outbox.New(i.home()), func(ctx context.Context, tx pgx.Tx, args ...any) error {
-			_, err := tx.Exec(ctx, insertFate, args...)
+		s = shipCrates(i, outbox.New(i.home()), func(ctx context.Context, tx pgx.Tx, args ...any) error {
+			_, err := tx.Exec(ctx, insertCrateEffect, args...)
 			return err
 		})
 	}
 	s.MaxAttempts = 2
-	s.Timeout = parcelTimeout
+	s.Timeout = crateTimeout
 	s.Concurrency = unlessDefaults(i.settings, 1)
 	s.AckWait = i.settings.duration("ack-wait")
 	s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
-	s.Ordered = w.settings["parcels"] != "unordered"
-	s.HoldOnFailure = w.settings["parcels"] == "hold"
+	s.Ordered = w.settings["crates"] != "unordered"
+	s.HoldOnFailure = w.settings["crates"] == "hold"
 	return []mesh.Subscription{s}
 }
 
-func shipParcels[Tx any](i *instance, box outbox.Client[Tx], insert func(context.Context, Tx, ...any) error) mesh.Subscription {
-	w, state := i.world, stateOf[parcelState](i.world)
-	ship := func(ctx context.Context, tx Tx, d mesh.Delivery[parcel]) error {
+func shipCrates[Tx any](i *instance, box outbox.Client[Tx], insert func(context.Context, Tx, ...any) error) mesh.Subscription {
+	w, state := i.world, stateOf[crateState](i.world)
+	ship := func(ctx context.Context, tx Tx, d mesh.Delivery[crate]) error {
 		if i.wire.isDead() {
 			return errUnreachable
 		}
@@ -134,13 +134,13 @@ func shipParcels[Tx any](i *instance, box outbox.Client[Tx], insert func(context
 		case fails == "fail" && earlier < 2:
 			return errScript
 		case fails == "hang" && earlier < 2:
-			time.Sleep(4 * parcelTimeout)
+			time.Sleep(4 * crateTimeout)
 		}
 		return insert(ctx, tx, d.ID, d.Data.Mark, d.Data.Second, "shipped")
 	}
-	s := outbox.Handle(box, parcels, ship)
+	s := outbox.Handle(box, crates, ship)
 	if i.settings["batch"] != "0" {
-		s = outbox.HandleBatch(box, parcels, func(ctx context.Context, tx Tx, b mesh.Batch[parcel]) error {
+		s = outbox.HandleBatch(box, crates, func(ctx context.Context, tx Tx, b mesh.Batch[crate]) error {
 			for _, d := range b {
 				d.Fail(ship(ctx, tx, d.Delivery))
 			}
@@ -148,7 +148,7 @@ func shipParcels[Tx any](i *instance, box outbox.Client[Tx], insert func(context
 		})
 	}
 	return outbox.OnExhausted(s, func(ctx context.Context, tx Tx, d mesh.Delivery[[]byte], _ error) error {
-		var p parcel
+		var p crate
 		check(json.Unmarshal(d.Data, &p))
 		if i.wire.isDead() {
 			return errUnreachable
@@ -166,37 +166,37 @@ func shipParcels[Tx any](i *instance, box outbox.Client[Tx], insert func(context
 	})
 }
 
-func (w *world) fates() []fate {
-	rows, _ := w.database(w.settings["home"]).pool.Query(within(time.Minute), `select event, mark, second, what from fate order by n`)
-	return must(pgx.CollectRows(rows, pgx.RowToStructByPos[fate]))
+func (w *world) crateEffects() []crateEffect {
+	rows, _ := w.database(w.settings["home"]).pool.Query(within(time.Minute), `select event, mark, second, what from crate_effect order by n`)
+	return must(pgx.CollectRows(rows, pgx.RowToStructByPos[crateEffect]))
 }
 
-func checkFates(w *world, _ *facts) {
-	fates := w.fates()
-	for n, f := range fates {
-		earlier := filter(fates[:n], func(other fate) bool { return other.Event == f.Event })
-		ended := slices.ContainsFunc(earlier, func(other fate) bool { return other.What != "failed" })
-		if w.checks("both", false, f.Event, n) && (ended || len(earlier) > w.parcelReplays(f.Mark)) {
-			w.fail("both", parcels.Consumer, "%s is %s after %v, and %d replays", f.Mark, f.What, earlier, w.parcelReplays(f.Mark))
+func checkCrateEffects(w *world, _ *facts) {
+	crateEffects := w.crateEffects()
+	for n, f := range crateEffects {
+		earlier := filter(crateEffects[:n], func(other crateEffect) bool { return other.Event == f.Event })
+		ended := slices.ContainsFunc(earlier, func(other crateEffect) bool { return other.What != "failed" })
+		if w.checks("both", false, f.Event, n) && (ended || len(earlier) > w.crateReplays(f.Mark)) {
+			w.fail("both", crates.Consumer, "%s is %s after %v, and %d replays", f.Mark, f.What, earlier, w.crateReplays(f.Mark))
 		}
-		if !f.Second || w.settings["parcels"] == "unordered" {
+		if !f.Second || w.settings["crates"] == "unordered" {
 			continue
 		}
-		decided := w.skippedMark(f.Mark) || w.timesMarked(f.Mark) > 0 || w.parcelReplays(f.Mark) > 0
-		if w.checks("order", decided, f.Event) && !slices.ContainsFunc(fates[:n], func(other fate) bool { return other.Mark == f.Mark && !other.Second }) {
-			w.fail("order", parcels.Consumer, "the second parcel of %s is %s before the first one's function has taken effect", f.Mark, f.What)
+		decided := w.skippedMark(f.Mark) || w.timesMarked(f.Mark) > 0 || w.crateReplays(f.Mark) > 0
+		if w.checks("order", decided, f.Event) && !slices.ContainsFunc(crateEffects[:n], func(other crateEffect) bool { return other.Mark == f.Mark && !other.Second }) {
+			w.fail("order", crates.Consumer, "the second crate of %s is %s before the first one's function has taken effect", f.Mark, f.What)
 		}
 	}
 }
 
-func checkExhaustedParcels(w *world, f *facts) {
-	fates := w.fates()
+func checkExhaustedCrates(w *world, f *facts) {
+	crateEffects := w.crateEffects()
 	for _, rows := range f.rows {
-		for _, row := range filter(rows, func(row client.Event) bool { return row.Consumer == parcels.Consumer && exhausted(row) }) {
-			told := slices.ContainsFunc(fates, func(f fate) bool { return f.Event == row.Id && f.What == "failed" })
+		for _, row := range filter(rows, func(row client.Event) bool { return row.Consumer == crates.Consumer && exhausted(row) }) {
+			told := slices.ContainsFunc(crateEffects, func(f crateEffect) bool { return f.Event == row.Id && f.What == "failed" })
 			byHandler := slices.Contains([]string{mesh.CodeError, mesh.CodeTimeout, mesh.CodeCrashLoop, sibling.CodeExhaustedBefore}, row.ErrorCode)
 			if w.checks("untold", !byHandler, row.Id) && !told {
-				w.fail("untold", parcels.Consumer, "%s is exhausted by %s, but its function has had no effect", row.TraceId, row.ErrorCode)
+				w.fail("untold", crates.Consumer, "%s is exhausted by %s, but its function has had no effect", row.TraceId, row.ErrorCode)
 			}
 		}
 	}
