@@ -148,7 +148,7 @@ func TestOnExhaustedFollowsCrashesAndOutlivesItsOwn(t *testing.T) {
 	}
 }
 
-// A later generation without a replay is what a repair sends.
+// A later generation without a record is what a repair sends after NATS has lost its data.
 func TestOnlyAReplayRunsTheHandlerAfterOnExhausted(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"pgx", "repeatable read", "batch", "pq"} {
@@ -197,6 +197,9 @@ func TestOnlyAReplayRunsTheHandlerAfterOnExhausted(t *testing.T) {
 			requireFate(t, env, id, "failed failed")
 
 			broken.Store(false)
+			ledger := meshaccess.Engine(m).Ledger
+			_, revision, err := ledger.Record(t.Context(), "orders", id)
+			fixture.RequireNoError(t, errors.Join(err, ledger.ForgetRecord(t.Context(), "orders", id, revision)))
 			row.Event.Generation = 2
 			fixture.DeliverAgain(t, env, m, row.Event)
 			row, _ = awaitExhaustion(t, env, id, 2)
