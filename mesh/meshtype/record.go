@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
 	"jetmesh/mesh/event"
 )
@@ -60,6 +61,8 @@ type Record struct {
 	Wait string `json:"wait,omitempty"`
 	// WaitReason is the text of the last run, if that came after the failure and was no attempt.
 	WaitReason string `json:"waitReason,omitempty"`
+
+	OnExhausted sibling.Exhaustion `json:"onExhausted,omitzero"` // jetmesh's own notes about that function
 }
 
 // Closed reports whether no attempt is planned or wanted any more.

@@ -173,8 +173,9 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 }
 
 func eraseTexts(r *mesh.Record) (had bool) {
-	had = r.ErrorMessage+r.Reason+r.WaitReason != ""
+	had = r.ErrorMessage+r.Reason+r.WaitReason+r.OnExhausted.Message != ""
 	r.WaitReason = ""
+	r.OnExhausted.Message = ""
 	r.ErrorMessage = ""
 	r.Reason = ""
 	for i := range r.Attempts {
