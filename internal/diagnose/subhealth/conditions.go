@@ -231,7 +231,7 @@ func (s *subject) retries() {
 		c.Evidence = fmt.Sprintf("has been failing for %s, and %s", minutes(s.Now.Sub(since)), c.Evidence)
 		c.Remedy = "fix the cause that `jetmesh overview` shows; the events are retried until RetryFor ends, and need no replay. " +
 			"If the cause is gone, this ends with their next retries"
-		if o.Functions > 0 {
+		if o := s.failures.Overtime; o.Functions > 0 {
 			c.Evidence += "; OnExhausted fails for " + quantity.Of(o.Functions, "event")
 			c.Remedy = "fix the causes that `jetmesh overview` shows; OnExhausted is retried for RetryFor, and for at least an hour"
 		}

@@ -173,7 +173,7 @@ func functionCrash() *invoke.Failure {
 // countsAsRun reports whether the function's result is final or a failure. A wait of its own or for a hung handler is a
 // failure, because it must not delay the alert.
 func (d *delivery) countsAsRun(f *invoke.Failure, took time.Duration) bool {
-	return f == nil || !f.Postponed || isPlanned(f) || f.NotCalled && took >= d.r.sub.Timeout
+	return f == nil || !f.Postponed || isPostponed(f) || f.NotCalled && took >= d.r.sub.Timeout
 }
 
 // settleFunction is [delivery.settle] for a run of the function.

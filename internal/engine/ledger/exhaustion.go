@@ -5,6 +5,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -41,6 +42,8 @@ func CallsNobody(r *meshtype.Record) bool {
 // run, the event is exhausted.
 func ConcludeFunction(r *meshtype.Record, run meshtype.Attempt, code, message string, next time.Time) {
 	r.Starts = 0
+	r.Wait = string(eventstate.WaitRetry)
+	r.WaitReason = ""
 	r.ErrorCode = code
 	r.ErrorMessage = message
 	r.NextRetryAt = next
