@@ -30,7 +30,7 @@ const (
 type Postponed struct {
 	Events    int `json:"events"`
 	Followers int `json:"followers,omitempty"` // later events of their aggregates
-	Failed    int `json:"failed,omitempty"`    // those of Events that have failed earlier
+	Failed    int `json:"failed,omitempty"`    // those of Events that had failed before.
 
 	// Release 0.7 stores no such postponement in the event's row or record, and has only these lists, the oldest first.
 	IDs       []string `json:"ids"`
