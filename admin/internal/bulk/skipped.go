@@ -153,6 +153,9 @@ func (s *Handlers) replaySkipped(ctx context.Context, b *Batch[client.EventFilte
 	return out, err
 }
 
+// maxAttributed bounds the events of a group whose jobs one request looks for. The rest count as skipped by others.
+const maxAttributed = 200_000
+
 // ListSkips says which jobs have skipped the events of a failure group.
 func (s *Handlers) ListSkips(ctx context.Context, r handler.In[client.ListSkipsParams, handler.None]) (handler.Out, error) {
 	query, err := s.eventQuery(ctx, &client.EventFilter{Status: []string{outbox.StatusSkipped}, Fingerprint: []string{r.Params.Fingerprint}, ErrorText: r.Params.ErrorText})
@@ -160,7 +163,12 @@ func (s *Handlers) ListSkips(ctx context.Context, r handler.In[client.ListSkipsP
 		return handler.Out{}, err
 	}
 	generations := map[uuid.UUID]int{} // of the events that no job has claimed so far
+	beyond := 0
 	err = s.Operator.Select(ctx, outbox.OpReplay, query, func(e outbox.Selected) error {
+		if len(generations) == maxAttributed {
+			beyond++
+			return nil
+		}
 		generations[uuid.MustParse(e.ID)] = e.Generation
 		return nil
 	})
@@ -196,6 +204,6 @@ func (s *Handlers) ListSkips(ctx context.Context, r handler.In[client.ListSkipsP
 			list.Items = append(list.Items, client.Skip{Job: s.JobOf(doc), Events: events})
 		}
 	}
-	list.Others = len(generations)
+	list.Others = len(generations) + beyond
 	return handler.Out{Body: list}, nil
 }

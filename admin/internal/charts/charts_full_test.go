@@ -56,7 +56,7 @@ func TestServersMergeTheirSamplesAndSlowEventsCount(t *testing.T) {
 
 	minutes, err := s.Points(ctx, start, time.Minute)
 	must(t, err)
-	if len(minutes) != 2 || *minutes[0].Failures != (Failures{5, 1}) || minutes[1].Failures != nil {
+	if len(minutes) != 2 || *minutes[0].Failures != (Failures{Retrying: 5, Exhausted: 1}) || minutes[1].Failures != nil {
 		t.Fatalf("the minutes are %+v; want two, the first with 5 retrying and 1 exhausted, the second without failures", minutes)
 	}
 	if fast, slow := minutes[0].Latency, minutes[1].Latency; fast.Count() != 2400 || slow.Count() != 600 || !near(slow.Percentile(0.5), 3*time.Minute) {

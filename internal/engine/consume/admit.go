@@ -337,7 +337,7 @@ func (d *delivery) admitInOrder() bool {
 	defer d.r.slots.mu.Unlock()
 	d.r.order.successes.forget(d.event.ID) // the event runs again, so later events wait for its new result
 	status := ""
-	if d.record != nil && d.record.Generation == d.event.Generation {
+	if d.record != nil && d.record.Generation == d.event.Generation && !d.carriesFunction {
 		status = d.record.Status
 	}
 	switch after := d.msg.Headers().Get(sibling.HeaderAfter); {
@@ -365,7 +365,7 @@ const (
 func (d *delivery) recordStart(ctx context.Context) bool {
 	for {
 		rec := d.currentRecord()
-		if rec.Starts > 0 && d.functionIsDue() {
+		if rec.Starts >= functionCrashStarts && d.functionIsDue() {
 			d.settle(ctx, functionCrash())
 			return false
 		}

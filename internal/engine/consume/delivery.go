@@ -59,6 +59,7 @@ type delivery struct {
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
 	abandoned       atomic.Bool // its handler has ignored its context
+	carriesFunction bool        // see [delivery.carryFunctionOver]
 	reportedWorking bool        // the outbox was told that this process is working on the event
 	turn            turn
 

@@ -32,8 +32,8 @@ import (
 //	  handled   ◀─────────────── mesh.Handled, or the event has a note ────────────┘
 //
 //  1. The failure that would exhaust the event makes the function due in the record's generation.
-//  2. A delivery that finds it due records a start, and calls it in the handler's place. A start without an outcome is a
-//     crash.
+//  2. A delivery that finds it due records a start, and calls it in the handler's place. Two starts without an outcome
+//     are a crash.
 //  3. The result goes to the record, and then to the dead letter and the row, as a handler's does.
 //
 // NATS may lose the record. The handler then gets the event again. So Postgres alone keeps a transactional function and its
@@ -60,6 +60,7 @@ import (
 const (
 	minFunctionRetryFor    = time.Hour // the function is retried for RetryFor, and at least this long
 	loggedFunctionFailures = 20        // of those that wait in the row
+	functionCrashStarts    = 2         // one unfinished start may be an ordinary kill, even after the commit
 )
 
 // function returns the OnExhausted of the event's handler, or nil.
@@ -94,6 +95,7 @@ func (d *delivery) carryFunctionOver() {
 	rec.WaitsInOutbox = false
 	rec.NextRetryAt = rec.UpdatedAt
 	d.record = rec
+	d.carriesFunction = true
 }
 
 // rememberReplay notes an operator's replay in a copy of the record, since the next result replaces the record's status.
@@ -273,13 +275,16 @@ func (d *delivery) countFunctionFailure(rec *meshtype.Record, run meshtype.Attem
 		run.ErrorCode = f.Code // a replay looks for it
 	}
 
-	limit := max(d.r.sub.RetryFor, minFunctionRetryFor)
+	over := rec.UpdatedAt.Sub(due.Since) >= max(d.r.sub.RetryFor, minFunctionRetryFor)
 	if d.function() == nil {
-		limit = d.r.sub.AwaitHandler
+		due.MissingSince = cmp.Or(due.MissingSince, rec.UpdatedAt)
+		over = rec.UpdatedAt.Sub(due.MissingSince) >= d.r.sub.AwaitHandler
+	} else {
+		due.MissingSince = time.Time{}
 	}
 	var next time.Time
 	switch {
-	case f.Permanent || rec.UpdatedAt.Sub(due.Since) >= limit:
+	case f.Permanent || over:
 		due.State = sibling.ExhaustionGivenUp
 	case f.Delay >= 0:
 		next = rec.UpdatedAt.Add(f.Delay)

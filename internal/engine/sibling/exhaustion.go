@@ -32,6 +32,8 @@ type Exhaustion struct {
 	Since      time.Time `json:"since,omitzero"`     // the function's first failure
 	Failures   int       `json:"failures,omitempty"` // of the function
 	Crashed    bool      `json:"crashed,omitempty"`  // the function's latest run never ended
+	// MissingSince is set while the event comes only to processes that lack the function.
+	MissingSince time.Time `json:"missingSince,omitzero"`
 
 	Replay Replay `json:"replay,omitzero"`
 }

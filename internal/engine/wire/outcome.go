@@ -279,3 +279,8 @@ func (o *Outcome) InEarlier() bool {
 	n := len(o.Earlier)
 	return n > 0 && !o.Succeeded() && o.Earlier[n-1].Generation == o.Generation && o.Earlier[n-1].Number == o.Attempt
 }
+
+// FunctionRan reports whether the attempt was a successful run of OnExhausted, which leaves its event exhausted.
+func (o *Outcome) FunctionRan() bool {
+	return o.InEarlier() && o.Earlier[len(o.Earlier)-1].ErrorCode == sibling.CodeOnExhaustedRan
+}

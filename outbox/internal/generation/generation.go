@@ -61,6 +61,8 @@ func ForReopening(row Lost, rec *mesh.Record) (next int, reopen bool) {
 		return row.Generation + 1, needsMessage
 	case store.HandlerSucceeded(rec): // the row may not show the success yet
 		return rec.Generation + 1, row.Transactional || row.Ordered
+	case ledger.FunctionRan(rec): // likewise
+		return rec.Generation + 1, row.Transactional
 	case rec.Closed(), rec.Exhausted:
 		return 0, false
 	case rec.Generation > row.Generation && rec.Status == mesh.RecordReplaying: // the replay will send the event

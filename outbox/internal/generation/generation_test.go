@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"testing"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 
@@ -21,6 +22,8 @@ func TestRulesSideBySide(t *testing.T) {
 	succeeded.Attempts = []mesh.Attempt{{Generation: 4}}
 	exhausted := record(mesh.RecordFailed, 2)
 	exhausted.Exhausted = true
+	functionRan := *exhausted
+	functionRan.OnExhausted = sibling.Exhaustion{State: sibling.ExhaustionRan, Generation: 2}
 
 	// Every row is in generation 2. Each rule gets every case, even one that its caller would not select.
 	for _, test := range []struct {
@@ -44,6 +47,7 @@ func TestRulesSideBySide(t *testing.T) {
 		{"success of a retry", situation{status: "failed", rec: record(mesh.RecordFailed, 2), successIn: 2}, results{3, 3, 0, stays, 3}},
 		{"failed in a refill", situation{status: "dispatched", rec: record(mesh.RecordFailed, 3)}, results{4, 4, 0, 4, follows}},
 		{"exhausted", situation{status: "failed", rec: exhausted, ordered: true, forget: true}, results{3, 3, stays, stays, stays}},
+		{"run of OnExhausted that the row lacks", situation{rec: &functionRan, transactional: true}, results{3, 3, stays, 3, 3}},
 
 		{"recorded success", situation{rec: succeeded}, results{5, 5, stays, stays, stays}},
 		{"recorded success in a transaction", situation{rec: succeeded, transactional: true}, results{5, 5, stays, 5, stays}},

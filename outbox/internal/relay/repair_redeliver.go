@@ -165,7 +165,7 @@ func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations 
 // isSuspect reports whether an outcome may describe an effect that the database has lost. It is only a quick filter;
 // recheckOutcomes makes the exact check by consumer.
 func (m *dbCheckpoint) isSuspect(o *wire.Outcome, report jetstream.Msg) bool {
-	return o.Succeeded() && o.StreamSeq <= m.highest && !m.ranAfterRecovery(o, report)
+	return (o.Succeeded() || o.FunctionRan()) && o.StreamSeq <= m.highest && !m.ranAfterRecovery(o, report)
 }
 
 // ranAfterRecovery reports whether a handler began after the recovery, as a later retry does, and so committed on the

@@ -113,6 +113,14 @@ func TestOnExhaustedCoversEveryFailure(t *testing.T) {
 
 // Each process leaves the record of a start, as one that is killed does.
 func TestOnExhaustedFollowsCrashesAndOutlivesItsOwn(t *testing.T) {
+	crashFunction(t, 2, "handler_error crash_loop on_exhausted_failed on_exhausted_ran")
+}
+
+func TestOneKillDuringOnExhaustedIsNoFailure(t *testing.T) {
+	crashFunction(t, 1, "handler_error crash_loop on_exhausted_ran")
+}
+
+func crashFunction(t *testing.T, kills int, wantLog string) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
@@ -136,14 +144,14 @@ func TestOnExhaustedFollowsCrashesAndOutlivesItsOwn(t *testing.T) {
 	})
 	env.Handle(fixture.QuickRetries(outbox.OnExhausted(sub, func(ctx context.Context, tx pgx.Tx, d rawDelivery, cause error) error {
 		if !crashed.Swap(true) {
-			return leaveStarts(ctx, d.ID, 1)
+			return leaveStarts(ctx, d.ID, kills)
 		}
 		return markFailed(ctx, tx, d, cause)
 	})))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	row, log := awaitExhaustion(t, env, id, 0)
 	requireFate(t, env, id, "failed")
-	if row.ErrorCode != mesh.CodeCrashLoop || codesOf(log) != "handler_error crash_loop on_exhausted_failed on_exhausted_ran" {
+	if row.ErrorCode != mesh.CodeCrashLoop || codesOf(log) != wantLog {
 		t.Errorf("the row has %s, and the log %s", row.ErrorCode, codesOf(log))
 	}
 }
@@ -384,6 +392,36 @@ func TestFailingOnExhaustedIsRetriedForAnHourAndShowsBothErrors(t *testing.T) {
 		t.Errorf("the row has %s: %s", row.ErrorCode, row.ErrorMessage)
 	}
 	requireFate(t, env, id, "")
+}
+
+func TestProcessWithoutOnExhaustedWaitsEvenIfTheFunctionHasFailedForLong(t *testing.T) {
+	t.Parallel()
+	env := fixture.WithEffects(t)
+	env.Relay(outbox.RelayConfig{})
+	m, stop := env.Handle(fixture.QuickRetries(outbox.OnExhausted(shipsUnless(env, nil), func(context.Context, pgx.Tx, rawDelivery, error) error {
+		return errors.New("the mail is down")
+	})))
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	awaitFailure := func(text string) (row outbox.Row) {
+		meshtest.Await(t, text, func() bool {
+			row, _ = env.Row(id)
+			return strings.Contains(row.ErrorMessage, text)
+		})
+		return row
+	}
+	awaitFailure("the mail is down")
+	stop()
+	l := meshaccess.Engine(m).Ledger
+	rec, revision, err := l.Record(t.Context(), "orders", id)
+	fixture.RequireNoError(t, err)
+	rec.OnExhausted.Since = rec.OnExhausted.Since.Add(-30 * time.Minute)
+	_, err = l.Store(t.Context(), rec, revision)
+	fixture.RequireNoError(t, err)
+
+	env.Handle(fixture.QuickRetries(shipsUnless(env, nil)))
+	if row := awaitFailure("has no OnExhausted"); row.NextRetryAt == nil {
+		t.Error("the event is exhausted")
+	}
 }
 
 func TestOnExhaustedMayDealWithTheEvent(t *testing.T) {
