@@ -50,13 +50,18 @@ func ShipOrFail(box outbox.Client[pgx.Tx], ship func(context.Context, pgx.Tx, me
 	shipping := outbox.Handle(box, OrderPaid.Subscriber("shipping", mesh.FromNow), ship)
 	return outbox.OnExhausted(shipping,
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte], cause error) error {
-			tag, err := tx.Exec(ctx, `update orders set status = 'failed'
-				where id = $1 and status <> 'cancelled'`, d.AggregateID)
-			if err != nil {
+			var status string
+			err := tx.QueryRow(ctx, `select status from orders where id = $1 for update`, d.AggregateID).Scan(&status)
+			switch {
+			case err != nil:
 				return err
-			}
-			if tag.RowsAffected() == 0 {
+			case status == "cancelled":
 				return mesh.Handled("the order was cancelled") // no operator is needed
+			case status == "failed":
+				return nil // a replay has failed too, and the customer knows
+			}
+			if _, err := tx.Exec(ctx, `update orders set status = 'failed' where id = $1`, d.AggregateID); err != nil {
+				return err
 			}
 			_, err = box.Publish(ctx, tx, OrderFailed.New(d.AggregateID, cause.Error()))
 			return err

@@ -40,6 +40,13 @@ func TestOrderThatCannotBeShippedFails(t *testing.T) {
 	s.RequireExhausted(failed.ID, "no such address")
 	s.RequireDeadLetters(1, "shipping")
 
+	told.Store("nothing")
+	s.Replay(failed.ID)
+	s.Settle()
+	if got := told.Load(); got != "nothing" {
+		t.Errorf("after a failed replay, the customer was told %v", got)
+	}
+
 	mended.Store(true)
 	s.Replay(failed.ID)
 	s.Settle()

@@ -104,17 +104,14 @@ func StartChildren(box outbox.Client[pgx.Tx]) mesh.Subscription {
 func GiveUpOnChildren(box outbox.Client[pgx.Tx]) mesh.Subscription {
 	return outbox.Handle(box, PartOverdue, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Child]) error {
 		err := Children(box).Cancel(ctx, tx, d.Data.Part.ID, "the seller is silent")
-		if hasEnded(err) {
-			return nil
-		}
-		if err != nil {
+		if err != nil && !hasEnded(err) {
 			return err
 		}
-		return endItem(ctx, box, tx, d.Data.Job, d.Data.Part.ID, false)
+		return endItem(ctx, box, tx, d.Data.Job, d.Data.Part.ID, false) // unless the child has counted itself
 	})
 }
 
-// hasEnded reports whether Cancel has found the child done, or already purged.
+// hasEnded reports whether Cancel has found the child done, resolved or already purged.
 func hasEnded(err error) bool {
 	return errors.Is(err, flow.ErrTooLate) || errors.Is(err, flow.ErrNotFound)
 }
@@ -140,7 +137,7 @@ func UndoChildren(box outbox.Client[pgx.Tx]) mesh.Subscription {
 
 func returnIfBooked(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, job string, p Part) error {
 	var booked bool
-	err := tx.QueryRow(ctx, `select ok from items where job = $1 and id = $2`, job, p.ID).Scan(&booked)
+	err := tx.QueryRow(ctx, `select ok is true from items where job = $1 and id = $2`, job, p.ID).Scan(&booked)
 	if err != nil || !booked {
 		return err
 	}

@@ -122,6 +122,31 @@ func TestParentGoesOnWithoutASellerThatAnswersNeitherRequestNorUndo(t *testing.T
 	m.want(`select remaining from jobs`, "0")
 }
 
+// A child that an operator resolves runs neither Done nor Undone, and is purged later.
+func TestParentEndsWithoutAChildThatNeverCountsItself(t *testing.T) {
+	m := newMarket(t)
+	m.sellersWithout("O-1/bob")
+	m.order("O-1", 100, "ada", "bob")
+	m.Settle()
+	m.exec(`delete from mesh.flow where aggregate_id = 'O-1/bob'`)
+	m.Advance(sellerTime)
+	m.Settle()
+	m.wantParent("O-1", flow.Done)
+	m.wantLedger("100 0 0", "100")
+}
+
+func TestParentIsUndoneWithoutAChildThatNeverCountsItself(t *testing.T) {
+	m := newMarket(t)
+	m.sellersWithout("O-1/bob")
+	m.order("O-1", 100, "ada", "bob")
+	m.Settle()
+	m.exec(`delete from mesh.flow where aggregate_id = 'O-1/bob'`)
+	m.check(m.cancel("O-1"))
+	m.Settle()
+	m.wantParent("O-1", flow.Undone)
+	m.wantLedger("0 0 0", "0")
+}
+
 func TestCancelledParentUndoesRunningAndFinishedChildren(t *testing.T) {
 	m := newMarket(t)
 	speak := m.sellersWithout("O-1/bob")
