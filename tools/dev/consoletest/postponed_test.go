@@ -68,3 +68,23 @@ func TestPostponedEventsStandApartFromFailures(t *testing.T) {
 	env.AwaitStatus(broken, outbox.StatusSkipped)
 	env.AwaitCount(outbox.StatusFailed, 2)
 }
+
+func TestOrderedPostponedEventIsInTwoTabs(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	shipping := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Postpone(time.Hour, errors.New("not paid yet"))
+	})
+	shipping.Ordered = true
+	env.Handle(shipping)
+	env.Relay(outbox.RelayConfig{})
+	unpaid := env.Write(meshtest.Event("shipping"), meshtest.Event("shipping"))[0].Row.ID
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/events?state=postponed")
+	b.rowsAre(1)
+	b.shows("nav.tabs", "All 2", "Waiting 2", "Postponed 1")
+	b.open("/events?state=waiting")
+	b.rowsAre(2)
+	b.open("/events/" + unpaid)
+	b.sees("Its handler has postponed it")
+}
