@@ -57,6 +57,7 @@ type Config struct {
 	OIDC OIDC
 	// Groups gives permissions to the groups that OIDC or ProxyGroupsHeader names: the sets "viewer", "operator" and
 	// "admin", or names from [Permissions]. A person has the permissions of all their groups, and is refused without any.
+	// "operator@mail" limits a set or a permission to one subscriber.
 	Groups map[string][]string
 
 	RequestTimeout time.Duration // time allowed for handling a request; default 10s, at most 25s

@@ -39,6 +39,7 @@ type User struct {
 	// Name appears in the console and the audit log. It is required.
 	Name string
 	// Permissions holds names from [Permissions], the sets "viewer", "operator" and "admin", or "*" for all.
+	// "operator@mail" limits a set or a permission to one subscriber.
 	Permissions []string
 	// Tenant limits the user to one customer's webhook endpoints. Permissions is then ignored.
 	Tenant *Tenant

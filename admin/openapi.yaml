@@ -6,6 +6,7 @@ info:
     See and mend what an outbox and its mesh hold: events, failures, dead letters, compensation commands, sagas,
     subscriptions, relays. Times are RFC 3339 in UTC. Lists are newest first and go on with nextCursor. Errors are problem+json (RFC 9457)
     with a stable code. x-permission names the permission that an operation needs; with x-own the token that began the job needs none.
+    With x-scoped, the permission may be limited to subscribers, as in outbox:event:view@mail; the operation then reaches only their records.
     A POST with x-read-only changes nothing and is not audited.
     A record in an answer lacks what the token may not view, and names the permission in withheld.
     Every operation but those of the session takes the query parameter outbox (see components), which runs it in another outbox of the mesh.
@@ -25,6 +26,7 @@ paths:
         migrate up` builds indexes, and where next to no event of very many of the consumers and types has the status, state or tenant, it may be short or empty, and nextCursor goes on.
         Scheduled events are listed only if state asks for them. They then come first, the earliest first.
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Limit'}
         - {$ref: '#/components/parameters/Cursor'}
@@ -93,6 +95,7 @@ paths:
         Each count is the length of GET events with the same filters and that state. A count reads about 100,000 rows at most;
         atLeast names those that stopped there. With outbox=*, the counts are sums.
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Statuses'}
         - {$ref: '#/components/parameters/EventTenant'}
@@ -127,6 +130,7 @@ paths:
       tags: [events]
       summary: "All events that match, as a file"
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/FormatOfExport'}
         - {$ref: '#/components/parameters/WithPayloads'}
@@ -165,6 +169,7 @@ paths:
       tags: [events]
       summary: "Failed and skipped ones in groups, whatever their errors"
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
@@ -187,6 +192,7 @@ paths:
         subscription, they count failure records, and of a disabled webhook endpoint what its tap holds back. With errorText, groups count
         only the events that match.
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
@@ -209,6 +215,7 @@ paths:
         It samples up to 100 attempts with the group's error. It names an origin if that had all of them, at least ten, while another process
         took such events too. Without outbox:subscription:view, the answer is empty.
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/SampleId'}
         - {$ref: '#/components/parameters/SubscriptionOfGroup'}
@@ -227,6 +234,7 @@ paths:
       tags: [jobs]
       summary: "Which jobs have skipped the events of a group"
       x-permission: outbox:job:view
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/SkippedGroup'}
@@ -245,6 +253,7 @@ paths:
       tags: [events]
       summary: "The failure groups as a file; refused above 1,000 groups"
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/FormatOfExport'}
         - {$ref: '#/components/parameters/Consumer'}
@@ -264,6 +273,7 @@ paths:
       tags: [events]
       summary: "Replay many, by ids or filter; a job does it"
       x-permission: outbox:event:replay
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
@@ -289,6 +299,7 @@ paths:
       tags: [events]
       summary: "Make many unnecessary, by ids, filter or preview; a job does it"
       x-permission: outbox:event:skip
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
@@ -314,6 +325,7 @@ paths:
       tags: [events]
       summary: "Mark many failed; a job does it"
       x-permission: outbox:event:update
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
@@ -339,6 +351,7 @@ paths:
       tags: [events]
       summary: "Mark many done; a job does it"
       x-permission: outbox:event:update
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
@@ -364,6 +377,7 @@ paths:
       tags: [events]
       summary: "One, whole, with attempts and what is known about its failures"
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
       responses:
@@ -383,6 +397,7 @@ paths:
       summary: "Wait until a written, published or scheduled event is handled, exhausted or skipped"
       description: "If the time runs out, the state is waiting: ask again. 404 if the id is unknown, cancelled or purged."
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/WaitSubscriber'}
@@ -402,6 +417,7 @@ paths:
       tags: [events]
       summary: "Mark it failed; counts like a failure of its handler"
       x-permission: outbox:event:update
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IfMatch'}
@@ -429,6 +445,7 @@ paths:
       tags: [events]
       summary: "Mark it as handled"
       x-permission: outbox:event:update
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IfMatch'}
@@ -456,6 +473,7 @@ paths:
       tags: [events]
       summary: "Replay a failed or skipped event"
       x-permission: outbox:event:replay
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IfMatch'}
@@ -514,6 +532,7 @@ paths:
       tags: [events]
       summary: "Skip it; a handled event cannot be skipped"
       x-permission: outbox:event:skip
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IfMatch'}
@@ -544,6 +563,7 @@ paths:
         The run costs no attempt, and an ordered event keeps its place. The request waits up to ten seconds for the handler to return.
         It is refused for batches, webhooks and processes before 0.7. The event may be of any outbox.
       x-permission: outbox:event:skip
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -570,6 +590,7 @@ paths:
       description: >-
         As cancelRun, but the event is skipped first, unless it is skipped already. A refusal skips nothing. It is refused for taps too.
       x-permission: outbox:event:skip
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -963,6 +984,7 @@ paths:
       tags: [events]
       summary: "A page of the events that wait for their notBefore, the earliest first"
       x-permission: outbox:event:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Limit'}
         - {$ref: '#/components/parameters/Cursor'}
@@ -987,6 +1009,7 @@ paths:
       tags: [events]
       summary: "Give a scheduled event another time; 404 once it is in the outbox"
       x-permission: outbox:event:replay
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -1011,6 +1034,7 @@ paths:
       tags: [events]
       summary: "Delete a scheduled event; 404 once it is in the outbox"
       x-permission: outbox:event:skip
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -1407,6 +1431,7 @@ paths:
       tags: [dead]
       summary: "A page of dead letters, newest first, without payloads"
       x-permission: outbox:dead-letter:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Limit'}
         - {$ref: '#/components/parameters/Cursor'}
@@ -1432,6 +1457,7 @@ paths:
       tags: [dead]
       summary: "One dead letter, whole"
       x-permission: outbox:dead-letter:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Seq'}
       responses:
@@ -1449,6 +1475,7 @@ paths:
       tags: [dead]
       summary: "Replay it to its subscription; the copy goes once the stream has the event"
       x-permission: outbox:dead-letter:replay
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Seq'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -1473,6 +1500,7 @@ paths:
       tags: [dead]
       summary: "Remove the copy; an owner's event stays failed, and a tap's counts as skipped"
       x-permission: outbox:dead-letter:discard
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Seq'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -1496,6 +1524,7 @@ paths:
       tags: [dead]
       summary: "All dead letters that match, as a file, without payloads"
       x-permission: outbox:dead-letter:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/FormatOfExport'}
         - {$ref: '#/components/parameters/SubscriptionName'}
@@ -1519,6 +1548,7 @@ paths:
       tags: [dead]
       summary: "Replay many dead letters; a job does it"
       x-permission: outbox:dead-letter:replay
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
@@ -1544,6 +1574,7 @@ paths:
       tags: [dead letters]
       summary: "Delete many for good; a job does it"
       x-permission: outbox:dead-letter:discard
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
@@ -1570,6 +1601,7 @@ paths:
       summary: "The programs that run subscriptions, with their processes and running handlers"
       description: "The answer is a few seconds old. With outbox=*, states counts the events of all outboxes, as it does for subscriptions."
       x-permission: outbox:subscription:view
+      x-scoped: true
       responses:
         '200':
           description: "All of them, by name"
@@ -1584,6 +1616,7 @@ paths:
       tags: [subscriptions]
       summary: "Every subscription the server knows"
       x-permission: outbox:subscription:view
+      x-scoped: true
       responses:
         '200':
           description: "All of them"
@@ -1598,6 +1631,7 @@ paths:
       tags: [subscriptions]
       summary: "One subscription"
       x-permission: outbox:subscription:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Name'}
       responses:
@@ -1615,6 +1649,7 @@ paths:
       tags: [subscriptions]
       summary: "Stop its deliveries until the given time, for all its processes"
       x-permission: outbox:subscription:update
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Name'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -1639,6 +1674,7 @@ paths:
       tags: [subscriptions]
       summary: "Let it go on"
       x-permission: outbox:subscription:update
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Name'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -1950,6 +1986,7 @@ paths:
       tags: [overview]
       summary: "What the subscriptions did in each minute of the last hours, the oldest first"
       x-permission: outbox:subscription:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Minutes'}
         - {$ref: '#/components/parameters/SubscriptionName'}
@@ -2119,6 +2156,7 @@ paths:
       tags: [jobs]
       summary: "The latest jobs, newest first"
       x-permission: outbox:job:view
+      x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Limit'}
         - {$ref: '#/components/parameters/Cursor'}
@@ -2136,6 +2174,7 @@ paths:
       tags: [jobs]
       summary: "A job with its progress and what was refused"
       x-permission: outbox:job:view
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -2155,6 +2194,7 @@ paths:
       tags: [jobs]
       summary: "The events or commands that failed after a job replayed them; they stay listed when they are handled later"
       x-permission: outbox:job:view
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -2175,6 +2215,7 @@ paths:
       tags: [jobs]
       summary: "The events that a job has skipped, oldest first; ask the job's outbox"
       x-permission: outbox:job:view
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -2195,6 +2236,7 @@ paths:
       tags: [jobs]
       summary: "End a job after what it is just doing"
       x-permission: outbox:job:update
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -2220,6 +2262,7 @@ paths:
       tags: [jobs]
       summary: "Let a job stand after what it is just doing, until it is resumed"
       x-permission: outbox:job:update
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -2245,6 +2288,7 @@ paths:
       tags: [jobs]
       summary: "Let a paused job go on"
       x-permission: outbox:job:update
+      x-scoped: true
       x-own: true
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -3019,6 +3063,7 @@ components:
         errors:
           type: array
           items: {type: object, required: [field, detail], properties: {field: {type: string}, detail: {type: string}}}
+        subscribers: {type: array, description: 'with permission_denied: the subscribers to which the permission is limited, if the token has it for some', items: {type: string}}
     EventStatus: {type: string, enum: [pending, dispatching, dispatched, failed, skipped]}
     EventState:
       type: string
@@ -3152,6 +3197,7 @@ components:
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         health: {$ref: '#/components/schemas/ServiceHealth'}
+        withheld: {type: string, description: 'the permission that the token has for none of its subscribers; processes is then empty'}
     ServiceSubscription:
       type: object
       required: [name, kind, health]
@@ -4129,6 +4175,7 @@ components:
         pausedBy: {type: string, description: absent unless the pause was set through this API}
         pace: {$ref: '#/components/schemas/Pace', x-go-type-skip-optional-pointer: false, description: 'not in a list; absent for webhooks, and while a process is from before 0.7'}
         settings: {type: array, description: 'one entry for each group of processes with the same settings; not in a list, and not for webhooks', items: {$ref: '#/components/schemas/SubscriptionSettings'}}
+        withheld: {type: string, description: 'the permission that the token has only for other subscribers; the record then has only name, state and counts'}
     SubscriptionSettings:
       type: object
       description: the settings with which processes run a subscription, with the defaults filled in
@@ -4599,6 +4646,7 @@ components:
         health: {$ref: '#/components/schemas/HealthCounts', x-go-type-skip-optional-pointer: false}
         unused: {type: array, description: 'features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications', items: {type: string}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
+        subscribers: {type: array, description: 'if the permissions are limited to subscribers: those whose problems and counts the overview has', items: {type: string}}
         asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     Counts:
       type: object

@@ -67,7 +67,8 @@ func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
 }
 
 // Create stores a new token and returns its text, which is not stored and cannot be read again. name has 1 to 128
-// bytes. permissions has at least one of [Permissions], of the sets "viewer", "operator" and "admin", or "*". The token
+// bytes. permissions has at least one of [Permissions], of the sets "viewer", "operator" and "admin", or "*". A permission
+// or set may name a subscriber, as in "operator@mail", and then reaches only that subscriber's records. The token
 // stores a set's permissions, not its name. A token with a lifetime of 0 never expires.
 func (t *Tokens) Create(ctx context.Context, name string, permissions []string, lifetime time.Duration) (Token, string, error) {
 	all, err := Permissions()

@@ -50,6 +50,8 @@ type GroupFilter struct {
 	// ErrorText and Unsearched filter as in [Query]. A group counts only the events that match.
 	ErrorText, Unsearched string
 	Hidden                *regexp.Regexp // the part of an error that ErrorText may not search; see [Query]
+	// Among, unless it is nil, limits the result to these consumers. It is a pointer, so that filters stay comparable.
+	Among *[]string
 }
 
 // GroupsMost is the maximum number of groups that [Schema.FailureGroups] returns.
@@ -104,6 +106,9 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 	}
 	var c clauses
 	q.addFailures(&c)
+	if f.Among != nil {
+		c.add("f.consumer = any($%d)", *f.Among)
+	}
 	err = pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('statement_timeout', '5s', true)`); err != nil {
 			return err

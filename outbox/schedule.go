@@ -41,6 +41,8 @@ type ScheduledFilter struct {
 
 	Tenant       string // the exact value of the header "tenant"
 	WithoutFlows bool   // leave out what flows schedule for themselves
+	// Among, unless it is nil, limits the result to these consumers. It is a pointer, so that filters stay comparable.
+	Among *[]string
 }
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit
@@ -87,10 +89,13 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 			c.add(field[0]+" = $%d", store.CleanText(field[1]))
 		}
 	}
+	if f.Among != nil {
+		c.add("consumer = any($%d)", *f.Among)
+	}
 	if f.WithoutFlows {
 		c.conditions = append(c.conditions, `event_type not in ('flow.timer', 'flow.kept')`)
 	}
-	return s.pageOfScheduled(ctx, db, c, f.Consumer == "", limit, cursor)
+	return s.pageOfScheduled(ctx, db, c, f.Consumer == "" && f.Among == nil, limit, cursor)
 }
 
 // pageOfScheduled reads the scheduled events o that meet the conditions. Published ones have no consumer.

@@ -3277,7 +3277,10 @@ type Overview struct {
 	State OverviewState `json:"state"`
 
 	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
-	States        *EventCounts `json:"states,omitempty"`
+	States *EventCounts `json:"states,omitempty"`
+
+	// Subscribers if the permissions are limited to subscribers: those whose problems and counts the overview has
+	Subscribers   []string `json:"subscribers,omitempty,omitzero"`
 	Subscriptions struct {
 		Paused int `json:"paused"`
 		Total  int `json:"total"`
@@ -3373,8 +3376,11 @@ type Problem struct {
 	LastAction *AuditEntry `json:"lastAction,omitempty"`
 	RequestId  string      `json:"requestId,omitempty,omitzero"`
 	Status     int         `json:"status"`
-	Title      string      `json:"title"`
-	Type       string      `json:"type"`
+
+	// Subscribers with permission_denied: the subscribers to which the permission is limited, if the token has it for some
+	Subscribers []string `json:"subscribers,omitempty,omitzero"`
+	Title       string   `json:"title"`
+	Type        string   `json:"type"`
 }
 
 // PublishedEvent defines model for PublishedEvent.
@@ -3772,6 +3778,9 @@ type Service struct {
 
 	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	TapStates *EventCounts `json:"tapStates,omitempty"`
+
+	// Withheld the permission that the token has for none of its subscribers; processes is then empty
+	Withheld string `json:"withheld,omitempty,omitzero"`
 }
 
 // ServiceHealth that the service is stopped, or else the worst condition of its subscriptions
@@ -3970,6 +3979,9 @@ type Subscription struct {
 
 	// Versions of jetmesh in its processes
 	Versions []string `json:"versions,omitempty,omitzero"`
+
+	// Withheld the permission that the token has only for other subscribers; the record then has only name, state and counts
+	Withheld string `json:"withheld,omitempty,omitzero"`
 }
 
 // SubscriptionKind defines model for Subscription.Kind.

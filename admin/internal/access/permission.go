@@ -42,8 +42,11 @@ func MissingForConsumer(ctx context.Context) func(consumer string) (lacking stri
 		verb = "skip"
 	}
 	needs := "outbox:compensation-command:" + verb
-	allowed := actor.May(needs)
+	allowed, scope := actor.May(needs), ScopeOf(ctx)
 	return func(consumer string) string {
+		if !scope.Covers(consumer) {
+			return scope.lacking(actor.Permission, consumer)
+		}
 		if allowed || consumer != command.BridgeConsumer {
 			return ""
 		}
@@ -53,6 +56,9 @@ func MissingForConsumer(ctx context.Context) func(consumer string) (lacking stri
 
 // CheckConsumer returns an error if the caller may not apply the current operation to a consumer's events.
 func CheckConsumer(ctx context.Context, consumer string) error {
+	if err := CheckScope(ctx, consumer); err != nil {
+		return err
+	}
 	if needs := MissingForConsumer(ctx)(consumer); needs != "" {
 		return Denied(needs)
 	}
@@ -72,8 +78,8 @@ func CheckEndpointConsumers(ctx context.Context, consumers []string) error {
 // view is the view permission for the record's kind.
 func (a Actor) MissingPermission(view, consumer string) string {
 	switch {
-	case !a.May(view):
-		return view
+	case !a.MayFor(view, consumer):
+		return a.ScopeOf(view).lacking(view, consumer)
 	case consumer == command.BridgeConsumer && !a.May(ViewCommands):
 		return ViewCommands
 	}
@@ -188,7 +194,7 @@ func UnsearchableConsumer(ctx context.Context) string {
 
 // CheckSearch returns an error if a bulk action filters by error text or tenant, and the caller lacks the permission view.
 func CheckSearch(ctx context.Context, text, view string) error {
-	if text != "" && !ActorOf(ctx).May(view) {
+	if text != "" && !ActorOf(ctx).MayFor(view, ScopeOf(ctx)...) {
 		return Denied(view)
 	}
 	return nil

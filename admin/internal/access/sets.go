@@ -10,7 +10,7 @@ import (
 var (
 	viewer = []string{
 		ViewEvents, ViewCommands, ViewDeadLetters, ViewSagas, ViewEndpoints, ViewRules,
-		"outbox:job:view", "outbox:relay:view", "outbox:subscription:view",
+		ViewJobs, "outbox:relay:view", "outbox:subscription:view",
 	}
 	// An operator repairs failures, but cannot create events or send data to new receivers.
 	operator = slices.Concat(viewer, []string{
@@ -23,10 +23,13 @@ var (
 )
 
 // Expand replaces the sets viewer, operator and admin with their permissions. The result is sorted, without repeats.
+// A set with a scope, such as operator@mail, gives only the permissions that a scope can limit.
 func Expand(names []string) []string {
 	var permissions []string
 	for _, name := range names {
-		if set, ok := sets[name]; ok {
+		if unscoped, subscriber, scoped := strings.Cut(name, "@"); scoped {
+			permissions = append(permissions, expandScoped(unscoped, subscriber)...)
+		} else if set, ok := sets[name]; ok {
 			permissions = append(permissions, set...)
 		} else {
 			permissions = append(permissions, name)
@@ -36,10 +39,14 @@ func Expand(names []string) []string {
 	return slices.Compact(permissions)
 }
 
-// CheckNames returns an error if a name is neither a set, nor "*", nor one of the known permissions.
+// CheckNames returns an error if a name is neither a set, nor "*", nor one of the known permissions, nor a valid scoped one.
 func CheckNames(names, known []string) error {
 	for _, name := range names {
-		if name != "*" && sets[name] == nil && !slices.Contains(known, name) {
+		if unscoped, subscriber, scoped := strings.Cut(name, "@"); scoped {
+			if err := checkScoped(unscoped, subscriber); err != nil {
+				return err
+			}
+		} else if name != "*" && sets[name] == nil && !slices.Contains(known, name) {
 			return fmt.Errorf("%.80q is not a permission: choose from the sets viewer, operator and admin, from %s, and *",
 				name, strings.Join(known, ", "))
 		}

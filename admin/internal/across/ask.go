@@ -3,6 +3,7 @@ package across
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -97,6 +98,11 @@ func (all parts[T]) unanswered() (names []string) {
 
 // notFound returns the error for a record that no outbox returned. It is a 404 only if all outboxes answered.
 func (all parts[T]) notFound() error {
+	for _, p := range all {
+		if refusal, ok := errors.AsType[*problem.Problem](p.Err()); ok && len(refusal.Subscribers) > 0 { // the record is another team's
+			return refusal
+		}
+	}
 	missing := all.unanswered()
 	if len(missing) == 0 && len(all) > 0 {
 		return all[0].Err()

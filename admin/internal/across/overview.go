@@ -24,6 +24,7 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 	if err != nil {
 		return handler.Out{}, err
 	}
+	markUnscoped(ctx, all)
 	found := all.found()
 	if len(found) == 0 {
 		return handler.Out{}, all.notFound()
@@ -45,7 +46,7 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Causes = append(merged.Causes, causes...)
 	}
 	merged.Problems = mergedProblems(all, access.ActorOf(ctx).May(viewRelays))
-	if merged.Counts != nil {
+	if merged.Counts != nil || len(merged.Subscribers) > 0 {
 		merged.States = sumStates(all, func(o *client.Overview) *client.EventCounts { return o.States })
 	}
 	for _, p := range found[1:] {
@@ -73,6 +74,20 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Verdict += fmt.Sprintf(" %d of %d outboxes did not answer: %s.", len(missing), len(all), firstFew(missing))
 	}
 	return handler.Out{Body: merged}, nil
+}
+
+// markUnscoped counts an outbox as unanswered if its server knows no scopes. Its calm overview lacks the team's problems.
+func markUnscoped(ctx context.Context, all parts[client.Overview]) {
+	if access.ActorOf(ctx).ScopeOf(access.ViewEvents) == nil {
+		return
+	}
+	for i := range all {
+		if p := &all[i]; p.body != nil && len(p.body.Subscribers) == 0 {
+			p.body = nil
+			p.Reason = client.OutboxRefused
+			p.Detail = "its admin server is older than 0.8, and knows no permissions for single subscribers: upgrade it"
+		}
+	}
 }
 
 // mergedProblems merges the problems in the same way as the causes. A server before 0.6 has only causes.

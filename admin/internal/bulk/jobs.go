@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -189,12 +190,27 @@ func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	}
 }
 
+// inScope reports whether the current operation may reach a job. A team reaches those that were limited to its subscribers.
+func inScope(ctx context.Context, doc jobs.Job) bool {
+	return access.ScopeOf(ctx).Covers(doc.Subscribers...) || doc.TokenID == access.ActorOf(ctx).OwnerID()
+}
+
+// loadJob reads a job that the current operation may reach.
+func (s *Handlers) loadJob(ctx context.Context, id string) (jobs.Job, uint64, error) {
+	doc, revision, err := s.Jobs.Load(ctx, id)
+	if err == nil && !inScope(ctx, doc) {
+		return jobs.Job{}, 0, access.CheckScope(ctx, doc.Subscribers...)
+	}
+	return doc, revision, err
+}
+
 // ListJobs returns a page of jobs, newest first.
 func (s *Handlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsParams, handler.None]) (handler.Out, error) {
 	docs, err := s.Jobs.List(ctx)
 	if err != nil {
 		return handler.Out{}, err
 	}
+	docs = slices.DeleteFunc(docs, func(doc jobs.Job) bool { return !inScope(ctx, doc) })
 	limit, below := cmp.Or(r.Params.Limit, 50), ""
 	if r.Params.Cursor != "" {
 		data, err := base64.RawURLEncoding.DecodeString(r.Params.Cursor)
@@ -224,7 +240,7 @@ func sortKey(doc jobs.Job) string { return doc.CreatedAt.Format("20060102150405.
 
 // GetJob returns a job with its progress and its refused targets.
 func (s *Handlers) GetJob(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	doc, revision, err := s.Jobs.Load(ctx, r.Id)
+	doc, revision, err := s.loadJob(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -255,6 +271,11 @@ func (s *Handlers) ResumeJob(ctx context.Context, r handler.In[client.ResumeJobP
 }
 
 func (s *Handlers) changeJob(ctx context.Context, id string, change func(context.Context, string) (jobs.Job, error)) (handler.Out, error) {
+	if access.ScopeOf(ctx) != nil {
+		if _, _, err := s.loadJob(ctx, id); err != nil {
+			return handler.Out{}, err
+		}
+	}
 	doc, err := change(ctx, id)
 	if ended := (*jobs.StateError)(nil); errors.As(err, &ended) {
 		p := problem.New(409, problem.CodeTransition, problem.Message(err))
@@ -294,6 +315,7 @@ func checkOneSelector(list string, given int, filter bool, preview string) error
 func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, selected jobs.Selection) (handler.Out, error) {
 	doc.By = access.ActorOf(ctx).Name
 	doc.TokenID = access.ActorOf(ctx).OwnerID()
+	doc.Subscribers = access.ScopeOf(ctx)
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
 		var err error

@@ -70,7 +70,7 @@ func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 
 // ListFailedAgain returns a page of the events or commands that failed after a job replayed them.
 func (s *Handlers) ListFailedAgain(ctx context.Context, r handler.In[client.ListFailedAgainParams, handler.None]) (handler.Out, error) {
-	doc, _, err := s.Jobs.Load(ctx, r.Id)
+	doc, _, err := s.loadJob(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}

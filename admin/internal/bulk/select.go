@@ -24,7 +24,7 @@ import (
 func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter, wanted func(outbox.Selected) bool) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
 	targetOf := func(c outbox.Selected) jobs.Target {
-		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
+		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer), Missing: c.Consumer == "" && access.ScopeOf(ctx) != nil}
 	}
 	if f == nil {
 		list, err := s.Operator.SelectIDs(ctx, jobs.Unique(ids))
@@ -73,15 +73,22 @@ func compareSeq(a, b int64) int {
 
 // selectDead selects the targets of a bulk operation on dead letters, by sequence numbers or by filter.
 func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
-	may := access.MissingForConsumer(ctx)
+	may, scope := access.MissingForConsumer(ctx), access.ScopeOf(ctx)
 	targetOf := func(d *mesh.DeadLetter) jobs.Target {
-		return jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
+		t := jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
+		if t.Withheld == "" && !s.OwnsFailure(scope, d.Subscription, d.Consumer) {
+			t.Withheld = access.ActorOf(ctx).Permission
+		}
+		return t
 	}
 	if f != nil {
 		if reflect.ValueOf(*f).IsZero() { // {"latest": false} would select every letter
 			return nil, &mesh.FieldError{Field: "filter", Reason: "narrows nothing: add a field, such as subscription"}
 		}
 		if err := access.CheckSearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
+			return nil, err
+		}
+		if err := s.CheckDeadFilter(ctx, f.Subscription, f.Consumer); err != nil {
 			return nil, err
 		}
 		by := s.ErrorFilter(ctx, f.Fingerprint, f.Variant, f.ErrorText)
@@ -109,7 +116,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 	err := jobs.InParallel(len(seqs), func(i int) error {
 		letter, err := s.Mesh.DeadLetter(ctx, uint64(seqs[i]))
 		if errors.Is(err, mesh.ErrNoDeadLetter) {
-			targets[i] = jobs.Target{Seq: uint64(seqs[i])}
+			targets[i] = jobs.Target{Seq: uint64(seqs[i]), Withheld: may(""), Missing: scope != nil}
 			return nil
 		}
 		targets[i] = targetOf(&letter)

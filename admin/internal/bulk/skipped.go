@@ -21,7 +21,7 @@ import (
 
 // loadSkip reads a job that has skipped events of this outbox. field is where the request names it.
 func (s *Handlers) loadSkip(ctx context.Context, field, id string) (jobs.Job, error) {
-	doc, _, err := s.Jobs.Load(ctx, id)
+	doc, _, err := s.loadJob(ctx, id)
 	if err != nil {
 		return doc, err
 	}
@@ -111,7 +111,7 @@ func (s *Handlers) replaySkipped(ctx context.Context, b *Batch[client.EventFilte
 	case !skip.Finished():
 		return handler.Out{}, problem.New(409, problem.CodeConflict, "the job is still skipping events: cancel it, or wait for its end")
 	}
-	may, listed := access.MissingForConsumer(ctx), 0
+	may, scoped, listed := access.MissingForConsumer(ctx), access.ScopeOf(ctx) != nil, 0
 	selected := func(take func(jobs.Target) error) error {
 		for n := range skip.StoredChunks() {
 			skipped, err := s.Jobs.Skipped(ctx, skip, n)
@@ -127,7 +127,7 @@ func (s *Handlers) replaySkipped(ctx context.Context, b *Batch[client.EventFilte
 				return err
 			}
 			for i, t := range skipped {
-				if err := take(jobs.Target{ID: t.ID, Generation: t.Generation, Withheld: may(rows[i].Consumer)}); err != nil {
+				if err := take(jobs.Target{ID: t.ID, Generation: t.Generation, Withheld: may(rows[i].Consumer), Missing: rows[i].Consumer == "" && scoped}); err != nil {
 					return err
 				}
 			}
@@ -177,7 +177,7 @@ func (s *Handlers) ListSkips(ctx context.Context, r handler.In[client.ListSkipsP
 	}
 	list := client.SkipList{Items: []client.Skip{}}
 	for _, doc := range docs {
-		if !doc.SkipsEvents() || !own.Accepts(doc.Outbox) {
+		if !doc.SkipsEvents() || !own.Accepts(doc.Outbox) || !inScope(ctx, doc) {
 			continue
 		}
 		before := len(generations)

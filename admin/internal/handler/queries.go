@@ -53,9 +53,10 @@ func (s *Deps) HiddenByOutbox(ctx context.Context) redact.Lists {
 	return s.Peers.HiddenFields(ctx)
 }
 
-// ErrorFilter returns a filter for the failures in NATS whose text finds nothing that is hidden from the caller.
+// ErrorFilter returns a filter for the failures in NATS whose text finds nothing that is hidden from the caller. It
+// admits only the scope of the current operation.
 func (s *Deps) ErrorFilter(ctx context.Context, fingerprints, variants []string, text string) view.ErrorFilter {
-	f := view.ErrorFilter{Fingerprints: fingerprints, Variants: variants, Text: text, Unsearched: access.UnsearchableConsumer(ctx)}
+	f := view.ErrorFilter{Fingerprints: fingerprints, Variants: variants, Text: text, Unsearched: access.UnsearchableConsumer(ctx), OwnersOf: access.ScopeOf(ctx)}
 	if text != "" {
 		lists := s.HiddenByOutbox(ctx)
 		f.Hidden = s.HiddenFromSearch(ctx)

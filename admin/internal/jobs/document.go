@@ -52,6 +52,10 @@ type Job struct {
 
 	Erasure *client.Erasure `json:"erasure,omitempty"` // what an erasure erases, and in the end its report
 
+	// Subscribers is the scope of the permission with which the job was started. A server of 0.7 drops it, and the rest
+	// of the team then no longer sees the job.
+	Subscribers []string `json:"subscribers,omitempty"`
+
 	// Period is what a webhook replay covers. A server of 0.5 drops it, and a replay that is owed then stays so.
 	Period *owedreplay.Period `json:"period,omitempty"`
 }
@@ -138,7 +142,8 @@ type Target struct {
 	Status       string `json:"st,omitempty"`
 	Seq          uint64 `json:"seq,omitempty"`
 	Subscription string `json:"sub,omitempty"`
-	Withheld     string `json:"no,omitempty"` // the permission that the job's token lacks for this target
+	Withheld     string `json:"no,omitempty"`      // the permission that the job's token lacks for this target
+	Missing      bool   `json:"missing,omitempty"` // it is withheld because it was not found, and might be another team's by its turn
 }
 
 // A refusalGroup lists the targets that were refused for the same reason. In Detail, $id stands for a target's id.

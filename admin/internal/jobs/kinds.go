@@ -115,8 +115,13 @@ func (t Target) OutboxTarget() outbox.Target {
 
 // PermissionError returns an error if the job's token may not act on the target.
 func (t Target) PermissionError() error {
-	if t.Withheld == "" {
+	switch {
+	case t.Withheld == "":
 		return nil
+	case t.Missing && t.Seq > 0:
+		return mesh.ErrNoDeadLetter
+	case t.Missing:
+		return outbox.ErrNotFound
 	}
 	return access.Denied(t.Withheld)
 }

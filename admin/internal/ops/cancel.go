@@ -67,6 +67,9 @@ func (s *Handlers) runToCancel(ctx context.Context, eventID, subscription string
 		return roster.Run{}, cannotCancel("no process reports a running handler for this event; a report takes up to three seconds")
 	}
 	run := runs[len(runs)-1]
+	if err := s.checkRun(ctx, run); err != nil {
+		return run, err
+	}
 	if i := slices.IndexFunc(runs, func(other roster.Run) bool { return other.Subscription != run.Subscription }); i >= 0 {
 		return run, cannotCancel("the taps %s and %s both run this event: name one as the subscriber", runs[i].Subscription, run.Subscription)
 	}

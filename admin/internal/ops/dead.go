@@ -20,6 +20,9 @@ import (
 // ListDeadLetters returns a page of dead letters, newest first.
 func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.ListDeadLettersParams, handler.None]) (handler.Out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
+	if err := s.CheckDeadFilter(ctx, p.Subscription, p.Consumer); err != nil {
+		return handler.Out{}, err
+	}
 	by := s.ErrorFilter(ctx, render.OrZero(p.Fingerprint), render.OrZero(p.Variant), p.ErrorText)
 	by.Source = s.SourceOf(ctx, p.Source)
 	list := s.Failures.DeadLetters
@@ -42,6 +45,9 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 // GetDeadLetter returns one dead letter with its payload.
 func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
+	if err == nil {
+		err = s.CheckFailure(ctx, d.Subscription, d.Consumer)
+	}
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -75,7 +81,7 @@ func (s *Handlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.Rep
 	return handler.Out{Body: client.Replayed{EventId: done.EventID, Subscription: done.Subscription, Generation: done.Generation}}, nil
 }
 
-// checkLetterPermission returns an error if the dead letter carries a command, and the caller may not act on commands.
+// checkLetterPermission returns an error if the dead letter is another team's, or carries a command that the caller may not act on.
 func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
 	if access.CheckConsumer(ctx, command.BridgeConsumer) == nil {
 		return nil
@@ -84,14 +90,18 @@ func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
 	if err != nil {
 		return err
 	}
-	return access.CheckConsumer(ctx, d.Consumer)
+	return s.checkLetter(ctx, &d)
+}
+
+func (s *Handlers) checkLetter(ctx context.Context, d *mesh.DeadLetter) error {
+	return cmp.Or(access.CheckConsumer(ctx, d.Consumer), s.CheckFailure(ctx, d.Subscription, d.Consumer))
 }
 
 // DiscardDeadLetter deletes a dead letter. An owner's event stays failed, and a tap's counts as skipped.
 func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
-		err = access.CheckConsumer(ctx, d.Consumer)
+		err = s.checkLetter(ctx, &d)
 	}
 	if err != nil {
 		return handler.Out{}, err

@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -104,6 +105,9 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 // GetEvent returns one event with its payload, attempts and failure records.
 func (s *Handlers) GetEvent(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	detail, tag, err := s.eventDetail(ctx, r.Id)
+	if err == nil {
+		err = access.CheckScope(ctx, detail.Consumer)
+	}
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -139,6 +143,13 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	}
 	d.Attempts = render.DeliveryLog(&row, attempts)
 	d.Records = s.failureRecords(id, rec)
+	if scope := access.ActorOf(ctx).ScopeOf(access.ViewEvents); scope != nil { // a tap may be another team's
+		isOwners := func(name string) bool {
+			return rec != nil && rec.Subscription == name || s.OwnsFailure(scope, name, row.Consumer)
+		}
+		d.Records = slices.DeleteFunc(d.Records, func(r client.FailureRecord) bool { return !isOwners(r.Subscription) })
+		dead = slices.DeleteFunc(dead, func(l mesh.DeadLetter) bool { return !isOwners(l.Subscription) })
+	}
 	d.Incomplete = incomplete
 	if err != nil || incomplete != nil && s.Failures.Freshness().Stale {
 		d.Incomplete = append(incomplete, "dead letters")
@@ -173,7 +184,7 @@ func (s *Handlers) failureRecords(id string, owner *mesh.Record) []client.Failur
 func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
 	a.By = access.ActorOf(ctx).Name
-	if access.CheckConsumer(ctx, command.BridgeConsumer) != nil { // the caller may not act on commands, so check that this event is not one
+	if access.CheckConsumer(ctx, command.BridgeConsumer) != nil { // the caller may not act on every consumer's events, so check this one's
 		row, _, err := s.Schema.Get(ctx, s.DB, id)
 		if err == nil {
 			err = access.CheckConsumer(ctx, row.Consumer)

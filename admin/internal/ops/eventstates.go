@@ -40,8 +40,12 @@ func (s *Handlers) EventQuery(ctx context.Context, f *client.EventFilter) (outbo
 }
 
 func (r eventReader) query(f *client.EventFilter) (outbox.Query, error) {
+	consumers, err := access.Narrow(r.ctx, f.Consumer...)
+	if err != nil {
+		return outbox.Query{}, err
+	}
 	q := outbox.Query{
-		Statuses: f.Status, States: f.State, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
+		Statuses: f.Status, States: f.State, Consumers: consumers, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, Tenant: f.Tenant, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		WrittenFrom: f.WrittenFrom, WrittenTo: f.WrittenTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, Planned: f.Planned, FailedFrom: f.FailedFrom,

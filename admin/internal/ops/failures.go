@@ -25,7 +25,11 @@ const statusHeld = "held"
 // SummarizeEvents counts failed and skipped events by consumer, type and status.
 func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.SummarizeEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
-	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
+	among, err := access.Among(ctx, p.Consumer)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, Among: among})
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -37,7 +41,8 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 	for i := range rows {
 		groups[i] = GroupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.RecordGroups(ctx, mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true}, own)
+	records, freshness := s.searchRecordGroups(ctx, mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true},
+		view.ErrorFilter{OwnersOf: access.ScopeOf(ctx)}, own)
 	groups = append(groups, records...)
 	order := func(a, b client.FailureGroup) int {
 		return cmp.Or(strings.Compare(a.Consumer, b.Consumer), strings.Compare(a.EventType, b.EventType), strings.Compare(a.AggregateType, b.AggregateType), strings.Compare(string(a.Status), string(b.Status)))
@@ -70,8 +75,13 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 // ListFailureGroups groups failed and skipped events by their error. Groups with the most exhausted events come first.
 func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.ListFailureGroupsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
+	among, err := access.Among(ctx, p.Consumer)
+	if err != nil {
+		return handler.Out{}, err
+	}
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
 		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx),
+		Among: among,
 	})
 	if err != nil {
 		return handler.Out{}, err
@@ -88,7 +98,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 		s.ErrorFilter(ctx, nil, nil, p.ErrorText), own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
-	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // events that wait for a disabled endpoint have no type or error to filter by
+	if among == nil && p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // events that wait for a disabled endpoint have no type or error to filter by
 		answer.Groups = append(answer.Groups, s.heldGroups(p.Consumer, records)...)
 	}
 	s.nameHandlers(answer.Groups)

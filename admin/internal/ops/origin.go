@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -23,10 +24,12 @@ func (s *Handlers) GetFailureOrigin(ctx context.Context, r handler.In[client.Get
 	if r.Params.Subscription == "" {
 		sample, err = s.sampleRows(ctx, r.Params.SampleId)
 		sample.Subscription = snap.Owners()[sample.Consumer]
+		err = cmp.Or(err, access.CheckScope(ctx, sample.Consumer))
 	} else {
 		sample, err = s.sampleRecords(r.Params.Subscription, r.Params.SampleId)
+		err = cmp.Or(err, s.CheckFailure(ctx, sample.Subscription, sample.Consumer))
 	}
-	if err != nil || !access.ActorOf(ctx).May(access.ViewSubscriptions) {
+	if err != nil || !access.ActorOf(ctx).MayFor(access.ViewSubscriptions, sample.Consumer) {
 		return handler.Out{Body: client.FailureOrigin{}}, err
 	}
 	return handler.Out{Body: sample.Origin(snap.Processes, s.Mesh.Now())}, nil

@@ -18,8 +18,12 @@ func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.
 	if err := s.checkTenantFilter(ctx, p.Tenant); err != nil {
 		return handler.Out{}, err
 	}
+	among, err := access.Among(ctx, p.Consumer)
+	if err != nil {
+		return handler.Out{}, err
+	}
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
-		IdempotencyKey: p.IdempotencyKey, Tenant: p.Tenant, WithoutFlows: p.WithoutFlows}, p.Limit, p.Cursor)
+		IdempotencyKey: p.IdempotencyKey, Tenant: p.Tenant, WithoutFlows: p.WithoutFlows, Among: among}, p.Limit, p.Cursor)
 	answer := client.EventPage{Items: []client.Event{}, NextCursor: page.NextCursor}
 	for i := range page.Items {
 		if row := &page.Items[i]; p.Tenant == "" || access.ActorOf(ctx).MissingPermission(access.ViewEvents, row.Consumer) == "" {

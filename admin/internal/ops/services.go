@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
@@ -25,11 +26,13 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 	facts := snap.HealthFacts(ctx, t)
 	health := facts.All(snap.Subscriptions)
 	all, serviceOf := services{}, map[string]string{}
+	scope, own := access.ScopeOf(ctx), map[string]bool{}
 	for i := range snap.Subscriptions {
 		sub := &snap.Subscriptions[i]
 		if sub.Durable == nil {
 			continue
 		}
+		own[sub.Name] = Owns(scope, sub)
 		serviceOf[sub.Name] = facts.ServiceOf(sub)
 		service := all.named(serviceOf[sub.Name])
 		service.Subscriptions = append(service.Subscriptions, client.ServiceSubscription{
@@ -59,6 +62,9 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 	}
 	list := client.ServiceList{Items: []client.Service{}, AsOf: snap.At}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if scope != nil {
+			outlineService(all[name], own)
+		}
 		list.Items = append(list.Items, *all[name])
 	}
 	return handler.Out{Body: list}, nil

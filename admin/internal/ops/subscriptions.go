@@ -32,6 +32,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 	}
 	parked, runs := s.Failures.Parked(), subview.ProcessesBySubscription(processes)
 	t, facts := s.currentFacts(ctx, processes)
+	scope := access.ScopeOf(ctx)
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
@@ -41,12 +42,15 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 		sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 		sub.BlockedKeys = subview.BlockedKeys(t.Blocked[sub.Name], maxBlockedInList)
 		addActivity(&sub, &list[i], t, facts)
+		if !Owns(scope, &list[i]) {
+			sub = outline(&sub)
+		}
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
 	if s.Snapshots != nil {
 		for i, sub := range answer.Items {
-			if sub.Kind == mesh.KindOwner {
+			if sub.Kind == mesh.KindOwner && sub.Withheld == "" {
 				answer.Items[i].AwaitsEmptying = s.Snapshots.Peek().Topics.Mesh.AwaitingEmptying(sub.Consumers)
 			}
 		}
@@ -94,6 +98,9 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	}
 	addActivity(&sub, &state, t, facts)
 	subview.Estimate(&sub, t.BacklogFall(sub.Name))
+	if !Owns(access.ScopeOf(ctx), &state) {
+		sub = outline(&sub)
+	}
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)
 	return handler.Out{Body: all[0]}, nil
@@ -123,6 +130,9 @@ func (s *Handlers) nameEndpoints(ctx context.Context, subs []client.Subscription
 
 // PauseSubscription stops a subscription's deliveries, in all processes, until a given time.
 func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
+	if err := s.CheckSubscription(ctx, r.Name); err != nil {
+		return handler.Out{}, err
+	}
 	state, err := meshaccess.Engine(s.Mesh).Registry.PauseSubscription(ctx, r.Name, r.Body.Until, access.ActorOf(ctx).Name)
 	if err != nil {
 		return handler.Out{}, err
@@ -132,6 +142,9 @@ func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.Pa
 
 // ResumeSubscription ends a subscription's pause.
 func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
+	if err := s.CheckSubscription(ctx, r.Name); err != nil {
+		return handler.Out{}, err
+	}
 	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err

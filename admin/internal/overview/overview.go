@@ -33,21 +33,23 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		o.Outboxes[i].Own = registered.Source == snap.Relay.Source
 		o.Outboxes[i].Name = cmp.Or(names[registered.Source], registered.Name)
 	}
-	if access.ActorOf(ctx).May(access.ViewSubscriptions) {
-		s.addProblems(&o, &snap, t, facts)
+	scope := access.ActorOf(ctx).ScopeOf(access.ViewSubscriptions)
+	visible := withOwnSubscriptions(&snap, scope)
+	if scope != nil || access.ActorOf(ctx).May(access.ViewSubscriptions) {
+		s.addProblems(&o, visible, t, facts)
 	} else {
 		o.Problems = slices.Clone(o.Causes)
 	}
+	addTotals(ctx, &o, &snap, t)
 	o.State, o.Verdict = verdict(&o)
 	if outage := outageVerdict(found, &snap); outage != "" {
 		o.State, o.Verdict = "away", outage
 	}
-	if idle := idleSubscriptions(&snap, facts); o.State == "ok" && o.Health != nil && len(idle) > 0 {
-		o.Verdict = idleVerdict(idle, snap.States())
+	if idle := idleSubscriptions(visible, facts); o.State == "ok" && o.Health != nil && len(idle) > 0 {
+		o.Verdict = idleVerdict(idle, o.States)
 		o.Verdict += unchecked(&o)
 	}
 	warnIfSlow(&o)
-	addTotals(ctx, &o, &snap, t)
 	if len(o.Withheld) == 0 {
 		o.Unused = s.unusedFeatures(&snap)
 	}
@@ -76,7 +78,7 @@ func (s *Handlers) findCauses(ctx context.Context, snap *snapshot.Snapshot, t *s
 	} {
 		if access.ActorOf(ctx).May(part.permission) {
 			part.add()
-		} else {
+		} else if !s.scopedCauses(ctx, o, part.permission, snap, t, facts) {
 			o.Withheld = append(o.Withheld, part.permission)
 		}
 	}
@@ -144,9 +146,9 @@ func verdict(o *client.Overview) (client.OverviewState, string) {
 		return "attention", fmt.Sprintf("%d problems need attention.", needed)
 	case slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return strings.HasSuffix(c.ErrorCode, "_"+subhealth.Unknown) }):
 		return "retrying", "Some facts could not be read, so problems may be missing."
-	case others > 0 && len(o.Withheld) > 0:
+	case others > 0 && unchecked(o) != "":
 		return "retrying", "Some work is retrying or waiting." + unchecked(o)
-	case len(o.Withheld) > 0:
+	case unchecked(o) != "":
 		return "ok", "No problem was found." + unchecked(o)
 	case others > 0:
 		return "retrying", "Some work is retrying or waiting. No action is needed."
@@ -162,6 +164,9 @@ var partNames = map[string]string{
 
 // unchecked returns a sentence to follow a calm verdict, if the caller may not view all parts.
 func unchecked(o *client.Overview) string {
+	if len(o.Subscribers) > 0 {
+		return " Only these subscribers were checked: " + strings.Join(o.Subscribers, ", ") + "."
+	}
 	if len(o.Withheld) == 0 {
 		return ""
 	}
@@ -189,6 +194,8 @@ func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot,
 		o.Counts = new(t.Totals(snap))
 		o.States = snap.States()
 		o.TapStates = t.TapStates()
+	} else if len(o.Subscribers) > 0 {
+		o.States = snap.StatesOf(o.Subscribers)
 	}
 	for _, list := range [][]client.Cause{o.Causes, o.Problems} {
 		for i := range list {

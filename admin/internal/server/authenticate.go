@@ -127,7 +127,13 @@ func (x *exchange) authorize(ctx context.Context) *problem.Problem {
 			return nil
 		}
 	}
-	return access.Denied(x.op.Permission)
+	switch scope := x.actor.ScopeOf(x.op.Permission); {
+	case scope == nil:
+		return access.Denied(x.op.Permission)
+	case !x.op.Scoped:
+		return scope.Refuse(x.op.Permission)
+	}
+	return nil
 }
 
 // A tenant may call only tenantOperations, and tenantJobOperations on jobs that it started. The handlers in

@@ -36,7 +36,7 @@ const (
 // An Explainer tells the states of events for one request, and why they wait. It sends no query.
 type Explainer struct {
 	snap       *Snapshot
-	mayView    bool // the caller may view subscriptions
+	actor      access.Actor
 	facts      func() *subhealth.Facts
 	onlyTapped func() map[string]bool
 	unstored   func() Unstored
@@ -47,6 +47,7 @@ type Explainer struct {
 // An owner is a subscription, with what may keep its events waiting.
 type owner struct {
 	*mesh.SubscriptionState
+	visible bool // the caller may view this subscription
 	health  subhealth.Health
 	service string
 	limit   string
@@ -55,7 +56,7 @@ type owner struct {
 
 // Explainer returns an explainer for the caller in ctx.
 func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explainer {
-	x := &Explainer{snap: s, mayView: access.ActorOf(ctx).May(access.ViewSubscriptions), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
+	x := &Explainer{snap: s, actor: access.ActorOf(ctx), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
 	x.onlyTapped = sync.OnceValue(s.onlyTapped)
 	x.unstored = sync.OnceValue(s.Unstored)
@@ -86,7 +87,7 @@ func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state cl
 	}
 	o := x.ownerOf(r.Consumer)
 	why = x.reason(r, wait, o)
-	if o != nil && x.mayView {
+	if o != nil && o.visible {
 		why.Subscription = o.Name
 		why.Service = o.service
 	}
@@ -176,7 +177,7 @@ func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stop
 		return client.WaitReason{Code: paused, Text: "The webhook endpoint of " + consumer + " is disabled."}, true
 	case stopped:
 		why = client.WaitReason{Code: paused, Text: "The subscriber " + consumer + " is paused"}
-		if x.mayView && o.Durable.Paused {
+		if o.visible && o.Durable.Paused {
 			why.By = subview.PausedBy(o.SubscriptionState)
 			why.Until = o.Durable.PausedUntil.UTC()
 			if why.By != "" {
@@ -189,7 +190,7 @@ func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stop
 	}
 	c, stopped = o.health.Find(subhealth.NoProcess)
 	why = client.WaitReason{Code: noProcess, Text: "No process is running " + consumer + "."}
-	if x.mayView && c.Service != "" {
+	if o.visible && c.Service != "" {
 		why.Text += " Start the service " + c.Service + "."
 	}
 	return why, stopped
@@ -221,7 +222,7 @@ func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
 	if running > 0 {
 		why.Text += fmt.Sprintf(" Handlers are running on %s.", quantity.Of(running, "event"))
 	}
-	if o.limit != "" && x.mayView {
+	if o.limit != "" && o.visible {
 		why.Limit = o.limit
 		why.Text += " " + render.Sentence(o.limit)
 	}
@@ -282,6 +283,7 @@ func (x *Explainer) ownerOf(consumer string) *owner {
 	if i >= 0 {
 		sub := &x.snap.Subscriptions[i]
 		o = &owner{SubscriptionState: sub, health: x.facts().Of(sub), service: x.facts().ServiceOf(sub), limit: x.snap.limitOf(sub.Name), heads: x.headsOf(sub)}
+		o.visible = x.actor.MayFor(access.ViewSubscriptions, sub.Consumers...)
 	}
 	x.owners[consumer] = o
 	return o

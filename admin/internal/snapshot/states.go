@@ -130,6 +130,11 @@ func (s *Snapshot) EventCounts(counts outbox.StateCounts, uncopied published.Unc
 // States returns the counts of this outbox, or nil if they are unknown.
 func (s *Snapshot) States() *client.EventCounts { return s.totalOf(s.rows) }
 
+// StatesOf is [Snapshot.States] for some consumers.
+func (s *Snapshot) StatesOf(consumers []string) *client.EventCounts {
+	return s.sumOf(s.rows, consumers)
+}
+
 func (s *Snapshot) totalOf(r *rowStates) *client.EventCounts {
 	if r == nil {
 		return nil

@@ -26,6 +26,7 @@ type Operation struct {
 	segments         []string // Path split at "/"; a {parameter} matches any segment
 	Permission       string
 	OpenToCreator    bool     // on its own job, a token may call this operation without the permission
+	Scoped           bool     // the handler obeys a permission that is limited to subscribers
 	ReadOnly         bool     // a GET, or a POST that only asks: it is not audited, and may be repeated
 	SuccessStatuses  []string // the operation's 2xx statuses
 	parameters       []parameter
@@ -51,6 +52,7 @@ type (
 		OperationID string `json:"operationId"`
 		Permission  string `json:"x-permission"`
 		Own         bool   `json:"x-own"`
+		Scoped      bool   `json:"x-scoped"`
 		ReadOnly    bool   `json:"x-read-only"`
 		Parameters  []struct {
 			Ref string `json:"$ref"`
@@ -99,6 +101,7 @@ func Load(document []byte) (*Spec, error) {
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
 			op := &Operation{ID: o.OperationID, Method: strings.ToUpper(method), Path: path, segments: strings.Split(path, "/"), Permission: o.Permission, OpenToCreator: o.Own}
+			op.Scoped = o.Scoped
 			op.ReadOnly = o.ReadOnly || method == "get"
 			if op.ID == "" || op.Permission == "" {
 				return nil, fmt.Errorf("admin: openapi.yaml: %s %s lacks operationId or x-permission", method, path)

@@ -58,7 +58,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	groups := map[key]*FailureGroup{}
 	var list []*FailureGroup
 	variants := map[*FailureGroup]variantTally{}
-	causes, matches := map[string]errorSignature{}, by.matcher()
+	causes, matches := map[string]errorSignature{}, v.matcher(by)
 	for _, r := range v.mirror.Data().records {
 		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !wanted[subscriptionOutbox{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
 			continue
@@ -135,7 +135,7 @@ func (v *View) failureOf(d *meshtype.DeadLetter) *cachedRecord {
 		r.group(map[string]errorSignature{})
 		return r
 	}
-	r = &cachedRecord{Record: meshtype.Record{Source: d.Source, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
+	r = &cachedRecord{Record: meshtype.Record{Subscription: d.Subscription, Source: d.Source, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
 	r.group(map[string]errorSignature{})
 	if len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
 		r.variant = "" // the truncated error may lack a status code, so assign no variant

@@ -21,6 +21,8 @@ type ErrorFilter struct {
 	Variants     []string // keys of [meshtype.FailureVariant]
 	Text         string   // case-insensitive substring of the error message
 	Source       string   // source id of the outbox that has the event
+	// OwnersOf, unless it is nil, admits only the failures of these consumers, at subscriptions that are known to be no taps.
+	OwnersOf []string
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
 	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied
@@ -31,17 +33,21 @@ type ErrorFilter struct {
 }
 
 func (f ErrorFilter) empty() bool {
-	return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" && f.Source == ""
+	return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" && f.Source == "" && f.OwnersOf == nil
 }
 
-// matcher returns the filter as a test of grouped records.
-func (f ErrorFilter) matcher() func(*cachedRecord) bool {
+// matcher returns the filter as a test of grouped records. The test needs the view's lock.
+func (v *View) matcher(f ErrorFilter) func(*cachedRecord) bool {
 	contains := errorgroup.SearchBefore(f.Text, f.Hidden)
 	visible := func(r *cachedRecord) bool {
 		return f.HiddenIn == nil || errorgroup.SearchBefore(f.Text, f.HiddenIn(r.Source))(r.text())
 	}
+	owned := func(r *cachedRecord) bool {
+		tap, known := v.taps[r.Subscription]
+		return known && !tap && slices.Contains(f.OwnersOf, r.Consumer)
+	}
 	return func(r *cachedRecord) bool {
-		return (f.Source == "" || f.Source == r.Source) &&
+		return (f.OwnersOf == nil || owned(r)) && (f.Source == "" || f.Source == r.Source) &&
 			(len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
 			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.text()) && visible(r))
@@ -55,7 +61,7 @@ func (v *View) Matches(d *meshtype.DeadLetter, f ErrorFilter) bool {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return f.matcher()(v.failureOf(d))
+	return v.matcher(f)(v.failureOf(d))
 }
 
 // DeadLetters is mesh.Mesh.DeadLetters for the letters whose errors match.
@@ -94,7 +100,7 @@ func (v *View) narrowing(by ErrorFilter) deadletter.Narrowing {
 func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	matches, causes := by.matcher(), map[string]errorSignature{}
+	matches, causes := v.matcher(by), map[string]errorSignature{}
 	// Note whether each event's error matches. Events without a record are left out.
 	matched := make(map[string]bool, len(v.mirror.Data().records))
 	for _, r := range v.mirror.Data().records {

@@ -1,0 +1,81 @@
+package overview
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/ops"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/mesh"
+)
+
+// withOwnSubscriptions returns a snapshot that has only the subscriptions of a scope.
+func withOwnSubscriptions(snap *snapshot.Snapshot, scope access.Scope) *snapshot.Snapshot {
+	if scope == nil {
+		return snap
+	}
+	own := *snap
+	own.Subscriptions = slices.DeleteFunc(slices.Clone(snap.Subscriptions), func(sub mesh.SubscriptionState) bool { return !ops.Owns(scope, &sub) })
+	return &own
+}
+
+// addScoped runs a part of the overview, and keeps the causes about the subscribers of a scope.
+func (s *Handlers) addScoped(o *draft, snap *snapshot.Snapshot, scope access.Scope, add func()) {
+	before := len(o.causes)
+	add()
+	own := withOwnSubscriptions(snap, scope).Subscriptions
+	kept := slices.DeleteFunc(o.causes[before:], func(c cause) bool {
+		switch {
+		case c.Consumer == "":
+			return !slices.ContainsFunc(own, func(sub mesh.SubscriptionState) bool { return sub.Name == c.Subscription })
+		case c.Subscription == "":
+			return !scope.Covers(c.Consumer)
+		}
+		return !scope.Covers(c.Consumer) || snap.Owners()[c.Consumer] != c.Subscription && !s.OwnsFailure(scope, c.Subscription, c.Consumer)
+	})
+	for i := range kept {
+		kept[i].Command = commandOfTeam(&kept[i].Cause)
+	}
+	o.causes = o.causes[:before+len(kept)]
+	o.Subscribers = append(o.Subscribers, scope...)
+	slices.Sort(o.Subscribers)
+	o.Subscribers = slices.Compact(o.Subscribers)
+}
+
+// commandOfTeam replaces a suggested command that needs an unscoped permission.
+func commandOfTeam(c *client.Cause) string {
+	switch verb, _, _ := strings.Cut(c.Command, " "); verb {
+	case "trace":
+		return "events show " + c.SampleId
+	case "doctor", "recurring":
+		return "events ls --consumer " + c.Consumer
+	}
+	return c.Command
+}
+
+// scopedCauses adds a part of the overview for a caller who has its permission only for some subscribers. It reports
+// whether the caller does.
+func (s *Handlers) scopedCauses(ctx context.Context, o *draft, permission string, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts) bool {
+	actor := access.ActorOf(ctx)
+	scope := actor.ScopeOf(permission)
+	switch {
+	case scope == nil:
+		return false
+	case permission == access.ViewEvents:
+		s.addScoped(o, snap, scope, func() {
+			s.eventCauses(ctx, o, snap, t, facts)
+			if !actor.May("outbox:relay:view") { // otherwise relayCauses has added them
+				o.add(waitingConsumers(snap)...)
+			}
+		})
+	case permission == access.ViewSubscriptions:
+		s.addScoped(o, snap, scope, func() { subscriptionCauses(o, withOwnSubscriptions(snap, scope), facts) })
+	default:
+		return false
+	}
+	return true
+}
