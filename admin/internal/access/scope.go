@@ -108,7 +108,11 @@ func OutOfScope(ctx context.Context) error { return ScopeOf(ctx).Refuse(ActorOf(
 // Refuse is [Denied] for a caller who has the permission only in the scope.
 func (s Scope) Refuse(permission string) *problem.Problem {
 	p := Denied(permission)
-	p.Detail += ", and has it only for " + strings.Join(s, ", ")
+	if strings.Contains(permission, "@") {
+		p.Detail += ", and has it only for " + strings.Join(s, ", ")
+	} else {
+		p.Detail = fmt.Sprintf("the token has the permission %s only for %s, and this request needs it for all subscribers", permission, strings.Join(s, ", "))
+	}
 	p.Subscribers = s
 	return p
 }

@@ -107,7 +107,8 @@ func newTokenCreate(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "create --name NAME --permission PERMISSION [--permission …] [--expires-in 720h]",
 		Short:   "Create a token and print it once",
-		Example: "  jetmesh token create --name console --permission outbox:event:view --permission outbox:event:replay --expires-in 2160h",
+		Example: "  jetmesh token create --name console --permission outbox:event:view --permission outbox:event:replay --expires-in 2160h\n" +
+			"  jetmesh token create --name mail-team --permission operator@mail --permission operator@sms",
 		Long: `Create a token and print it once: only its SHA-256 is kept. Give it to jetmesh as JETMESH_TOKEN.
 
 The name is recorded in the audit log with every action of the token. A permission is one of the admin API's,
@@ -116,6 +117,9 @@ such as outbox:event:view, or * for all of them. It may also be a set:
   viewer    views everything except the audit log and doctor's findings
   operator  views everything, and replays, skips and pauses
   admin     may do everything, like *
+
+A set or a permission may name a subscriber, as in operator@mail. It then reaches only that subscriber's events,
+dead letters and jobs, in every outbox. Of other subscribers it shows name, state and counts.
 
 Some permissions allow more than their names suggest:
 

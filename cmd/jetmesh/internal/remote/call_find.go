@@ -114,6 +114,9 @@ func (c *adminCall) inFoundOutbox(k resource, find outboxFinder, id string, do f
 	switch {
 	case isNotFound(failed):
 		advised.Advice = "No other outbox has it."
+	case ok && len(unanswered.Subscribers) > 0: // it is another team's
+		_, err := operate.Call(c.ctx, func(context.Context) (any, error) { return nil, failed })
+		return operate.WithTarget(k.noun+" "+id, err)
 	case ok:
 		advised.Advice = "Another outbox may have it: " + strings.TrimSuffix(unanswered.Detail, ".") + "."
 		if unanswered.Code == client.CodeUnavailable || unanswered.Code == client.CodeTimeout {

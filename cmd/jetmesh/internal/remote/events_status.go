@@ -271,7 +271,11 @@ func (f *eventFilter) hintAtUncopied(c *adminCall) {
 		return
 	}
 	if counts := f.count(c, "pending"); counts.WithoutCopy > 0 {
-		c.printHint("%s: see jetmesh published ls.", withoutCopyText(&counts))
+		see := ": see jetmesh published ls"
+		if c.isOfTeam() {
+			see = ""
+		}
+		c.printHint("%s%s.", withoutCopyText(&counts), see)
 	}
 }
 

@@ -67,7 +67,11 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", operate.Printable(o.Verdict))
-	if len(o.Withheld) > 0 {
+	if len(o.Subscribers) > 0 {
+		if o.State == "attention" || o.State == "away" { // a calm verdict says so itself
+			fmt.Fprintf(&b, "Only these subscribers were checked: %s.\n", operate.Printable(strings.Join(o.Subscribers, ", ")))
+		}
+	} else if len(o.Withheld) > 0 {
 		fmt.Fprintf(&b, "Problems may be missing: the token lacks %s.\n", operate.Printable(strings.Join(o.Withheld, ", ")))
 	}
 	for _, server := range o.Servers {

@@ -118,6 +118,12 @@ func (c *adminCall) subscriptions() []client.Subscription {
 	return list.Items
 }
 
+// isOfTeam reports whether all the caller's permissions are limited to subscribers. Hints then leave out other commands.
+func (c *adminCall) isOfTeam() bool {
+	me, _ := c.GetMe(client.WithOutbox(withoutLink(c.ctx), ""))
+	return len(me.Permissions) > 0 && !slices.ContainsFunc(me.Permissions, func(p string) bool { return !strings.Contains(p, "@") })
+}
+
 // ownerOf returns the subscription that handles a consumer's events, or nil.
 func ownerOf(subs []client.Subscription, consumer string) *client.Subscription {
 	for i := range subs {
@@ -137,7 +143,7 @@ func listHealth(c *adminCall) error {
 	endpoints, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookEndpointList, error) {
 		return c.ListWebhookEndpoints(withoutLink(ctx), client.ListWebhookEndpointsParams{})
 	})
-	if err != nil {
+	if err != nil && !c.isOfTeam() {
 		fmt.Fprintln(c.cmd.ErrOrStderr(), "warning: webhook endpoints with queues are not listed:", operate.Printable(operate.AsProblem(err, false).Detail))
 	}
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
@@ -212,6 +218,9 @@ func showSubscription(c *adminCall, args []string) error {
 			t.Field("events", operate.DualText{Piped: countsText(sub.Counts)})
 		}
 		ShowDetails(t, c.out, &sub)
+		if sub.Withheld != "" {
+			t.Field("withheld", "all but its state and counts: the token has "+sub.Withheld+" only for other subscribers")
+		}
 	})
 }
 

@@ -90,6 +90,8 @@ func (g *serviceGroup) heading(all Processes) (operate.Tone, string) {
 	switch {
 	case g.service == "" || all == nil:
 		return operate.Plain, g.title
+	case !slices.ContainsFunc(g.subs, func(sub client.Subscription) bool { return sub.Withheld == "" }): // so are its processes
+		return operate.Plain, g.title
 	case len(processes) == 1:
 		return operate.Plain, fmt.Sprintf("%s: process %s, %s", g.title, processes[0].Instance, versionOf(processes[0]))
 	case len(processes) > 1:
@@ -210,7 +212,9 @@ func ShowSubscriber(t *operate.Table, w io.Writer, sub *client.Subscription, sta
 	}
 	if n := statesOf(sub.States, sub.Counts); n != nil {
 		t.Field("events", statesWithBriefRuns(n, briefRuns(sub, n)))
-		t.Field("list them", listCommand(sub.Consumers, n))
+		if sub.Withheld == "" {
+			t.Field("list them", listCommand(sub.Consumers, n))
+		}
 	}
 	for _, r := range sub.Running[:min(len(sub.Running), maxRunsShown)] {
 		t.Field("running", strings.TrimSpace(r.EventType+" "+aggregateName(r.AggregateType, r.AggregateId))+" "+r.EventId+" "+runningText(r))

@@ -29,7 +29,7 @@ func (l *loginSettings) register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&l.oidc.Scopes, "admin-oidc-scopes", nil, "scopes to request besides openid (default: profile, email, and groups if the provider grants it)")
 	flags.StringVar(&l.oidc.GroupsClaim, "admin-oidc-groups-claim", "", "claim that lists a person's groups, or a path such as realm_access.roles (default groups)")
 	flags.DurationVar(&l.oidc.SessionLifetime, "admin-oidc-session-lifetime", 0, "how long a login lasts; a person who leaves a group keeps its permissions this long (default 8h)")
-	flags.StringSliceVar(&l.groups, "admin-groups", nil, "permissions of groups, such as sre=operator,dev=viewer: viewer, operator, admin or one permission; a group may repeat (default: none)")
+	flags.StringSliceVar(&l.groups, "admin-groups", nil, "permissions of groups, such as sre=operator,mail-team=operator@mail: viewer, operator, admin or one permission, with @ for one subscriber; a group may repeat (default: none)")
 	flags.StringVar(&l.groupsHeader, "admin-proxy-groups-header", "", "header in which a trusted proxy lists the user's groups, such as X-Forwarded-Groups; the user then needs no token (default: none)")
 	flags.StringVar(&l.separator, "admin-proxy-groups-separator", "", "character between the groups in that header (default: a comma, or a vertical bar for X-authentik-groups)")
 }
