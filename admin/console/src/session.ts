@@ -5,9 +5,30 @@ import { api, ask, hostLogin, inOutbox, loggedOut, type Schemas } from './api/cl
 /** Who uses this console; undefined until the server has said it. */
 export const me = signal<Schemas['Me'] | undefined>(undefined);
 
+/** Whether the caller has a permission for all subscribers. */
 export function may(permission: string): boolean {
   const all = me.value?.permissions ?? [];
   return all.includes('*') || all.includes(permission);
+}
+
+/** Whether the caller has a permission for at least one subscriber. */
+export function maySome(permission: string): boolean {
+  return may(permission) || (me.value?.permissions.some((p) => p.startsWith(`${permission}@`)) ?? false);
+}
+
+/** Whether the caller has a permission for each of the subscribers. Without any, it must be for all. */
+export function mayFor(permission: string, subscribers: readonly string[]): boolean {
+  return may(permission) || (subscribers.length > 0 && subscribers.every((name) => may(`${permission}@${name}`)));
+}
+
+/** The subscribers that a permission must name to reach a subscription. None reaches a tap. */
+export function scopeOf(sub: Pick<Schemas['Subscription'], 'kind' | 'consumers'> | undefined): readonly string[] {
+  return sub?.kind === 'owner' ? sub.consumers : [];
+}
+
+/** Whether some of the caller's permissions are limited to subscribers. */
+export function ofTeam(): boolean {
+  return me.value?.permissions.some((p) => p.includes('@')) ?? false;
 }
 
 /** The subject of a sentence about permissions. */

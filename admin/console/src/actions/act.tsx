@@ -10,7 +10,7 @@ import { sentenceOf } from '../pages/audit-words';
 import { Icon, type IconName } from '../parts/icon';
 import { Bar } from '../parts/states';
 import { Ago } from '../parts/when';
-import { caller, may } from '../session';
+import { caller, maySome, mayFor, ofTeam } from '../session';
 import { doing, stateWord } from '../words';
 
 /** What a person is about to do to one record. */
@@ -114,15 +114,19 @@ interface ButtonProps {
   main?: boolean;
   danger?: boolean;
   permission: string;
+  /** The subscribers that it acts on. Without them, the server limits the action to the caller's. */
+  of?: readonly string[] | undefined;
   /** Why it cannot be done now, if so. */
   not?: string | false | undefined;
   onClick: () => void;
   children: ComponentChildren;
 }
 
-/** A button that stays visible when it cannot work, and says why. */
-export function ActButton({ icon, main, danger, permission, not, onClick, children }: ButtonProps): JSX.Element {
-  const why = may(permission) ? not || refusal() : `${caller()} lacks ${permission}.`;
+/** A button that stays visible when it cannot work, and says why. A team does not see the buttons that it may never press. */
+export function ActButton({ icon, main, danger, permission, of, not, onClick, children }: ButtonProps): JSX.Element | null {
+  const allowed = of ? mayFor(permission, of) : maySome(permission);
+  if (!allowed && ofTeam()) return null;
+  const why = allowed ? not || refusal() : `${caller()} lacks ${permission}.`;
   return (
     <button
       class={`btn ${main ? 'btn-main' : ''} ${danger ? 'btn-danger' : ''}`} type="button" title={why} aria-disabled={why !== '' || undefined}

@@ -42,12 +42,12 @@ function cancelRun(run: Run, name: string, skip: boolean, after: (() => void) | 
 }
 
 /** Ends a run's context. A run that is past its timeout has ignored that already. */
-export function CancelButtons({ run, name = runName(run), after }: { run: Run; name?: string; after?: (() => void) | undefined }): JSX.Element | null {
+export function CancelButtons({ run, name = runName(run), of, after }: { run: Run; name?: string; of: readonly string[]; after?: (() => void) | undefined }): JSX.Element | null {
   if (!run.canCancel || run.pastTimeout) return null;
   return (
     <>
-      <ActButton icon="replay" permission="outbox:event:skip" onClick={() => cancelRun(run, name, false, after)}>Cancel and retry…</ActButton>
-      {!run.tap && <ActButton icon="skip" permission="outbox:event:skip" onClick={() => cancelRun(run, name, true, after)}>Cancel and skip…</ActButton>}
+      <ActButton icon="replay" permission="outbox:event:skip" of={of} onClick={() => cancelRun(run, name, false, after)}>Cancel and retry…</ActButton>
+      {!run.tap && <ActButton icon="skip" permission="outbox:event:skip" of={of} onClick={() => cancelRun(run, name, true, after)}>Cancel and skip…</ActButton>}
     </>
   );
 }

@@ -10,7 +10,7 @@ import { Icon } from '../parts/icon';
 import { displayName } from '../parts/names';
 import { At } from '../parts/when';
 import { chosenOutbox, link } from '../router';
-import { may } from '../session';
+import { may, maySome, me } from '../session';
 import { now, second, span } from '../time';
 import { capital, count, number } from '../words';
 
@@ -71,7 +71,7 @@ export function JobView({ job, changed, namesOutbox, alone }: { job: Job; change
         <span class="end">
           {job.undercounted && 'at least '}{number(job.result === 'refused' || job.result === 'partial' ? job.replayed + handled : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
         </span>
-        {(running || job.state === 'paused') && may('outbox:job:update') && (
+        {(running || job.state === 'paused') && (may('outbox:job:update') || (maySome('outbox:job:update') && (!may('outbox:job:view') || job.by === me.value?.name))) && (
           <>
             <button class="btn btn-quiet" type="button" onClick={() => void control(running ? 'pause' : 'resume')}>{running ? <><Icon name="pause" />Pause</> : 'Resume'}</button>
             <button class="btn btn-quiet" type="button" onClick={() => void control('cancel')}>Cancel</button>

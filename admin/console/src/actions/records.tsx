@@ -30,7 +30,7 @@ export function replayEvent({ id, name, etag, outbox = chosenOutbox.peek(), afte
 }
 
 /** Warns if the event is a copy of a published event, which lists do not say. */
-function NotWithdrawn({ id, outbox }: { id: string; outbox: string | undefined }): JSX.Element | null {
+function NotWithdrawn({ id, outbox }: { id: string; outbox: string }): JSX.Element | null {
   const event = useLive(`skip ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id } }, signal, ...inOutbox(outbox) })), { every: 0, always: true, final: () => true });
   if (!event.value?.publishedId) return null;
   return <Bar kind="is-info">A skip does not withdraw published events. A rebuild still runs this event, and so does a new subscriber that starts in the past.</Bar>;

@@ -6,6 +6,7 @@ import { api, ask, Problem, type Schemas, sleep } from '../api/client';
 import { close, Dialog, show } from '../frame/dialog';
 import { newKey } from '../key';
 import { type Shape, Sign } from '../parts/icon';
+import { traceOfEvent } from '../parts/owntrace';
 import { Bar } from '../parts/states';
 import { link } from '../router';
 import { now, second, span } from '../time';
@@ -131,7 +132,7 @@ async function follow(id: string, signal: AbortSignal, seen: (event: Event, item
   for (let wait = 200; ; wait = Math.min(wait * 1.3, 2 * second)) {
     const params = { path: { id } };
     const event = await ask(api.GET('/api/v1/admin/outbox/events/{id}', { params, signal }));
-    const trace = await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params, signal }));
+    const trace = await traceOfEvent(id, signal);
     seen(event, trace.items);
     if (event.status !== 'pending' && event.status !== 'dispatching') return event;
     await sleep(wait, signal);

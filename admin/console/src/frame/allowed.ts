@@ -1,4 +1,4 @@
-import { may } from '../session';
+import { may, maySome } from '../session';
 
 /** The permissions of which a page needs one. Pages that are not listed are open to every token. */
 const needs: Record<string, readonly string[]> = {
@@ -16,7 +16,10 @@ const needs: Record<string, readonly string[]> = {
   doctor: ['outbox:doctor:view'],
 };
 
+/** These pages show the records of all teams at once. */
+const unscoped = ['map', 'topics'];
+
 /** Leaves out the pages that the token may not see. */
 export function allowed<Page extends { path: string }>(pages: readonly Page[]): Page[] {
-  return pages.filter((p) => needs[p.path]?.some(may) ?? true);
+  return pages.filter((p) => needs[p.path]?.some(unscoped.includes(p.path) ? may : maySome) ?? true);
 }

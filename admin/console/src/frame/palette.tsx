@@ -10,7 +10,7 @@ import { Icon } from '../parts/icon';
 import { namesOf } from '../parts/outboxes';
 import { called, endpointOf, useSubscriptions, useTopicNames } from '../parts/subscriptions';
 import { go, link, type Query } from '../router';
-import { may } from '../session';
+import { maySome, mayFor, scopeOf } from '../session';
 import { changeTheme } from '../theme';
 import { changeZone } from '../time';
 import { capital, count } from '../words';
@@ -71,7 +71,7 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
   const subscriptions = useSubscriptions(0);
   const topics = useTopicNames();
   const endpoints = useEndpointNames();
-  const asks = id !== '' && may('outbox:event:view');
+  const asks = id !== '' && maySome('outbox:event:view');
   const trace = useTrace(asks ? id : '');
   const names = [...named(id, subscriptions.value ?? [], [...endpoints.values()]), ...inTopics(id, topics)];
   const earlier = id ? [] : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }));
@@ -171,13 +171,13 @@ function named(text: string, subscriptions: readonly Subscription[], endpoints: 
     ? { icon: 'failures', word: name, more: 'failures', to: link('failures', query) }
     : { icon: 'events', word: name, more: 'events', to: link('events', query) });
   const lists = [
-    ...names([...causes.map((c) => c.consumer), ...subscriptions.flatMap((s) => s.consumers)]).map((consumer) => of(consumer, { consumer })),
+    ...names([...causes.map((c) => c.consumer), ...subscriptions.flatMap((s) => (s.withheld ? [] : s.consumers))]).map((consumer) => of(consumer, { consumer })),
     ...names([...causes.map((c) => c.eventType), ...subscriptions.flatMap((s) => s.eventTypes ?? [])]).map((eventType) => of(eventType, { eventType })),
     ...subscriptions.filter((s) => !endpointOf(s.name) && like(s.name)).map((s): Hit => ({ icon: 'subs', word: s.name, more: 'subscriber', to: link('subscriptions', s.name) })),
     ...names(subscriptions.map((s) => s.service)).map((service): Hit => ({ icon: 'subs', word: service, more: 'service', to: link('subscriptions', { service }) })),
     ...endpoints.filter((e) => like(e.name)).map((e): Hit => ({ icon: 'webhooks', word: e.name, more: 'webhook endpoint', to: link('webhooks', e.id) })),
   ];
-  const actions: Hit[] = !may('outbox:subscription:update') ? [] : subscriptions.filter((s) => s.exists).map((s) => (s.paused
+  const actions: Hit[] = subscriptions.filter((s) => s.exists && mayFor('outbox:subscription:update', scopeOf(s))).map((s) => (s.paused
     ? { icon: 'replay', word: `Resume ${called(s)}`, to: () => resume(s.name, undefined, called(s)) }
     : { icon: 'pause', word: `Pause ${called(s)}`, to: () => pause(s.name, undefined, called(s)) }));
   return [

@@ -17,7 +17,7 @@ import { displayName } from '../parts/names';
 import { Failed, Loading } from '../parts/states';
 import { useSubscriptions } from '../parts/subscriptions';
 import { go, link } from '../router';
-import { me } from '../session';
+import { me, may } from '../session';
 import { clock, exactClock, span } from '../time';
 import { count } from '../words';
 
@@ -33,7 +33,7 @@ export function DeadLetterPage({ id }: { id: string }): JSX.Element {
       <nav aria-label="Back"><a class="link back" href={link('dead-letters')}><Icon name="left" />Dead letters</a></nav>
       {d && <Whole letter={d} />}
       {!d && live.error?.status === 404 && (
-        <Head tab="Dead letter" title={`Dead letter ${id} not found`} text={<>It was replayed, discarded or purged. The <a class="link" href={link('audit', { target: id })}>audit log</a> lists replays and discards.</>} />
+        <Head tab="Dead letter" title={`Dead letter ${id} not found`} text={<>It was replayed, discarded or purged. The {may('outbox:audit:view') ? <a class="link" href={link('audit', { target: id })}>audit log</a> : 'audit log'} lists replays and discards.</>} />
       )}
       {!d && live.error && live.error.status !== 404 && <><Head tab="Dead letter" title={`Dead letter ${id}`} /><h2 class="vh">Error</h2><Failed what="the dead letter" error={live.error} again={live.again} /></>}
       {!d && !live.error && <Loading />}
@@ -44,6 +44,7 @@ export function DeadLetterPage({ id }: { id: string }): JSX.Element {
 function Whole({ letter: d }: { letter: Letter }): JSX.Element {
   const leave = () => go(link('dead-letters'), 'replace');
   const sub = useSubscriptions(0).value?.find((s) => s.name === d.subscription);
+  const of = sub?.kind === 'tap' ? [] : [d.consumer];
   useKeys({ r: () => replayLetter(d, leave), s: () => discardLetter(d, leave), y: () => void copy(d.eventId, 'the event id') });
   return (
     <>
@@ -61,8 +62,8 @@ function Whole({ letter: d }: { letter: Letter }): JSX.Element {
         </div>
         <div class="stack">
           <div class="acts">
-            <ActButton main icon="replay" permission="outbox:dead-letter:replay" onClick={() => replayLetter(d, leave)}>Replay…</ActButton>
-            <ActButton permission="outbox:dead-letter:discard" onClick={() => discardLetter(d, leave)}>Discard…</ActButton>
+            <ActButton main icon="replay" permission="outbox:dead-letter:replay" of={of} onClick={() => replayLetter(d, leave)}>Replay…</ActButton>
+            <ActButton permission="outbox:dead-letter:discard" of={of} onClick={() => discardLetter(d, leave)}>Discard…</ActButton>
           </div>
           <Facts letter={d} />
         </div>

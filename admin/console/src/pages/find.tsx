@@ -9,6 +9,7 @@ import { Head } from '../parts/head';
 import { type Found, lookUp, recordsOf } from '../parts/found';
 import { Sign } from '../parts/icon';
 import { OutboxTag, Unanswered } from '../parts/outboxes';
+import { seesOnlyOwnEvents } from '../parts/owntrace';
 import { Part, State } from '../parts/states';
 import { useSubscriptions } from '../parts/subscriptions';
 import { Requests, useTree } from '../parts/tree';
@@ -52,7 +53,7 @@ function All({ id }: { id: string }): JSX.Element {
         <Head tab="Search" title={<>Search for <span class="mono">{id}</span></>} />
         <InPayloads text={id} />
         <State icon="search" title="Nothing has this id">
-          <p>The search covers the ids of events, commands, sagas, aggregates and traces, idempotency keys, and the numbers of dead letters. It does not look inside headers or hidden fields.</p>
+          <p>The search covers the ids of {seesOnlyOwnEvents() ? 'your subscribers’ events, their aggregates' : 'events, commands, sagas, aggregates'} and traces, idempotency keys, and the numbers of dead letters. It does not look inside headers or hidden fields.</p>
           <p>Try the whole id in its exact case, or the aggregate that the events are about, such as <code>order/O-1</code>. Handled and skipped events are purged after their retention.</p>
           {live.error.message.includes('also not searched') && <p>{live.error.message}</p>}
           <div class="btns">
@@ -93,7 +94,7 @@ function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnTyp
             {also && <p>See also <a class="link" href={also.to}>{also.word}</a>.</p>}
             <Requests live={tree} trace={trace} />
             <Incomplete what={trace.incomplete} />
-            <details class="fold" open={!tree.value && tree.error !== undefined}>
+            <details class="fold" open={seesOnlyOwnEvents() || (!tree.value && tree.error !== undefined)}>
               <summary class="link">All records, and the timeline</summary>
               <div class="stack">
                 <Records all={withRuns(recordsOf(trace))} />

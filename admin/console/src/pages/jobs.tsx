@@ -10,7 +10,7 @@ import { Head } from '../parts/head';
 import { Part, State } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link, place } from '../router';
-import { may } from '../session';
+import { may, maySome } from '../session';
 import { second } from '../time';
 import { count, stateWord } from '../words';
 import { AuditLog, useAuditLog } from './audit';
@@ -20,7 +20,7 @@ import { JobEvents } from './job-events';
 /** What is at work, and who did what. */
 export function Jobs({ id }: { id: string | undefined }): JSX.Element {
   if (id) return <OneJob id={id} />;
-  return may('outbox:job:view') || !may('outbox:audit:view') ? <AllJobs /> : <ToAudit />;
+  return maySome('outbox:job:view') || !may('outbox:audit:view') ? <AllJobs /> : <ToAudit />;
 }
 
 /** Jobs and the audit log share a menu entry. */

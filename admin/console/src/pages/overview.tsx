@@ -15,7 +15,7 @@ import { endpointOf, useCountedSubscriptions } from '../parts/subscriptions';
 import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link } from '../router';
-import { caller, may } from '../session';
+import { caller, may, maySome } from '../session';
 import { minute, now, second } from '../time';
 import { count, number } from '../words';
 import { Flow } from './overview/flow';
@@ -38,7 +38,7 @@ function OfAll(): JSX.Element {
 }
 
 function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
-  const seen = may('outbox:subscription:view');
+  const seen = maySome('outbox:subscription:view');
   const rates = useLive('rates', async (signal) => (seen ? ask(api.GET('/api/v1/admin/outbox/rates', { signal })) : { items: [] }), { every: 15 * second });
   const subs = useCountedSubscriptions((wholeMesh.value ? 5 : 2) * second);
   const endpoints = useEndpointNames(live?.value?.causes.some((c) => endpointOf(c.subscription)) ?? false);
@@ -59,7 +59,7 @@ function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
       {may('outbox:event:view') && <History />}
       {seen && <Rates live={rates} />}
       <div class="cols cols-2">
-        {may('outbox:job:view') && <Jobs />}
+        {maySome('outbox:job:view') && <Jobs />}
         {may('outbox:audit:view') && <Audit />}
       </div>
     </>
@@ -73,7 +73,8 @@ function Nothing({ error, again }: { error: Problem | undefined; again: (() => v
 }
 
 function explain(o: Answer): string {
-  const withheld = o.withheld?.length ? `Problems may be missing. ${caller()} lacks ${o.withheld.join(', ')}.` : undefined;
+  const ofSubscribers = o.subscribers && (o.state === 'attention' || o.state === 'away' ? `Only these subscribers were checked: ${o.subscribers.join(', ')}.` : ''); // a calm verdict says so itself
+  const withheld = ofSubscribers ?? (o.withheld?.length ? `Problems may be missing. ${caller()} lacks ${o.withheld.join(', ')}.` : undefined);
   if (o.state === 'ok') return withheld ?? 'Nothing needs attention.';
   const totals = o.problemTotals ?? o.causeTotals;
   const needed = totals?.reduce((n, t) => n + t.needsPerson, 0) ?? 0;

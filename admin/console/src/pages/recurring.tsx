@@ -92,11 +92,11 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
         <>
           {e.problem && <Bar kind="is-bad" shape="dead">{e.problem} To mend it, {e.advice?.replaceAll('`', '')}.</Bar>}
           <div class="btns">
-            <ActButton permission="outbox:event:replay" onClick={() => runRecurring(e, after)}>Run now…</ActButton>
+            <ActButton permission="outbox:event:replay" of={[]} onClick={() => runRecurring(e, after)}>Run now…</ActButton>
             {e.paused
-              ? <ActButton permission="outbox:event:replay" onClick={() => resumeRecurring(e, after)}>Resume…</ActButton>
-              : <ActButton permission="outbox:event:skip" onClick={() => pauseRecurring(e, after)}>Pause…</ActButton>}
-            <ActButton danger permission="outbox:event:skip" not={e.declaredBy === 'code' ? 'A running process declares it. Pause it instead.' : ''} onClick={() => removeRecurring(e, removed)}>Remove…</ActButton>
+              ? <ActButton permission="outbox:event:replay" of={[]} onClick={() => resumeRecurring(e, after)}>Resume…</ActButton>
+              : <ActButton permission="outbox:event:skip" of={[]} onClick={() => pauseRecurring(e, after)}>Pause…</ActButton>}
+            <ActButton danger permission="outbox:event:skip" of={[]} not={e.declaredBy === 'code' ? 'A running process declares it. Pause it instead.' : ''} onClick={() => removeRecurring(e, removed)}>Remove…</ActButton>
           </div>
           <dl class="kv">
             <dt>Schedule</dt><dd>{e.schedule}</dd>

@@ -19,6 +19,7 @@ import { type Column, Table } from '../parts/table';
 import { At } from '../parts/when';
 import { link, place, refine } from '../router';
 import { isOverdue, runbookOf } from '../runbook';
+import { may } from '../session';
 import { full, minute, now, span } from '../time';
 import { RecurringEvents, ScheduledTabs } from './recurring';
 
@@ -61,7 +62,7 @@ function Waiting({ id }: { id: string | undefined }): JSX.Element {
   if (narrow.value && pane) return pane;
   return (
     <>
-      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first. Deadlines are shown with their flows." live={live}><ScheduledTabs recurring={false} /></Head>
+      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first. Deadlines are shown with their flows." live={live}>{may('outbox:event:view') && <ScheduledTabs recurring={false} />}</Head>
       {overview.value?.value?.causes.filter(isOverdue).map((c) => (
         <Bar key={c.errorCode} kind="is-bad" shape="dead" end={<a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a>}>{c.text}</Bar>
       ))}
@@ -111,9 +112,9 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
       <Part live={live} what="this event">{() => (e ? (
         <>
           <div class="btns">
-            <ActButton icon="clock" permission="outbox:event:replay" onClick={() => moveScheduled(e, after)}>Reschedule…</ActButton>
-            <ActButton permission="outbox:event:replay" onClick={() => sendScheduled(e, after)}>Send now…</ActButton>
-            <ActButton danger permission="outbox:event:skip" onClick={() => cancelScheduled(e, after)}>Cancel event…</ActButton>
+            <ActButton icon="clock" permission="outbox:event:replay" of={[e.consumer]} onClick={() => moveScheduled(e, after)}>Reschedule…</ActButton>
+            <ActButton permission="outbox:event:replay" of={[e.consumer]} onClick={() => sendScheduled(e, after)}>Send now…</ActButton>
+            <ActButton danger permission="outbox:event:skip" of={[e.consumer]} onClick={() => cancelScheduled(e, after)}>Cancel event…</ActButton>
           </div>
           <dl class="kv">
             <dt>Due</dt><dd>{full(e.notBefore ?? e.createdAt)}</dd>

@@ -3,7 +3,7 @@ import { Fragment, type JSX } from 'preact';
 import type { Schemas } from '../api/client';
 import { wholeMesh } from '../api/outboxes';
 import { link, type Query } from '../router';
-import { may } from '../session';
+import { maySome, mayFor } from '../session';
 import { capital, number } from '../words';
 import { Sign } from './icon';
 
@@ -37,7 +37,7 @@ export function eventsLink(filters: Query): string {
 
 /** Counts of the events of some consumers, or of all. */
 export function listed(states: States, consumer?: readonly string[]): Counts {
-  const possible = may('outbox:event:view') && (consumer?.length ?? 0) <= mostConsumers;
+  const possible = (consumer ? mayFor('outbox:event:view', consumer) : maySome('outbox:event:view')) && (consumer?.length ?? 0) <= mostConsumers;
   return { ...postponedApart(states), listOf: (state) => (possible ? eventsLink({ state, consumer }) : undefined) };
 }
 
@@ -47,7 +47,8 @@ export function unlisted(counts: Schemas['Counts'] | States | undefined, handler
   return { ...noCounts, ...(counts && postponedApart(counts)), listOf };
 }
 
-export function countsOf({ name, consumers, states, counts }: Schemas['Subscription']): Counts {
+export function countsOf({ name: own, withheld, consumers, states, counts }: Schemas['Subscription']): Counts {
+  const name = withheld ? undefined : own; // another team's failures have no list
   if (!states?.listed) return unlisted(states ?? counts, name);
   if (!states.atLeast?.includes('scheduled')) return listed(states, consumers);
   // Only an outbox that did not answer marks a state that was never counted. NATS still knows most of its events.

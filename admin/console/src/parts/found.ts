@@ -4,6 +4,7 @@ import { link } from '../router';
 import { inStateWords, sagaWord, stateWord } from '../words';
 import type { Shape } from './icon';
 import { letterNumbered, type Named, otherWithId } from './named';
+import { findOwnEvents, seesOnlyOwnEvents } from './owntrace';
 
 type Trace = Schemas['Trace'];
 
@@ -69,6 +70,7 @@ export function recordsOf(trace: Trace): Found[] {
 export async function lookUp(id: string, signal: AbortSignal): Promise<Trace & { also: Named | undefined }> {
   const letter = letterNumbered(id, signal); // an aggregate may have the same number
   try {
+    if (seesOnlyOwnEvents()) return { ...await findOwnEvents(id, signal), also: await letter };
     return { ...await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal, ...everywhere() })), also: await letter };
   } catch (e) {
     const missing = e instanceof Problem && (e.status === 404 || e.status === 503);

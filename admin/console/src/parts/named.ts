@@ -1,6 +1,6 @@
 import { api, ask, inOutbox } from '../api/client';
 import { link } from '../router';
-import { may } from '../session';
+import { may, maySome } from '../session';
 import type { Icon } from './icon';
 import { endpointOf } from './subscriptions';
 
@@ -18,7 +18,7 @@ const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** The dead letter with this number, also written as "#107" or "dead letter 107". */
 export async function letterNumbered(text: string, signal: AbortSignal): Promise<Named | undefined> {
   const seq = Number(/^(?:#|dead letter )?(\d{1,15})$/i.exec(text)?.[1]);
-  if (!seq || !may('outbox:dead-letter:view')) return undefined;
+  if (!seq || !maySome('outbox:dead-letter:view')) return undefined;
   return ask(api.GET(`${base}/dead-letters/{seq}`, { params: { path: { seq } }, signal, ...inOutbox('') }))
     .then((): Named => ({ icon: 'failures', word: `dead letter ${seq}`, to: link('dead-letters', seq) }), () => undefined);
 }
@@ -28,7 +28,7 @@ export async function otherWithId(text: string, signal: AbortSignal): Promise<Na
   const id = endpointOf(text) ?? text;
   const request = { params: { path: { id } }, signal };
   const kinds: [possible: boolean, read: () => Promise<Named | undefined>][] = [
-    [uuid.test(id) && may('outbox:job:view'), async () => {
+    [uuid.test(id) && maySome('outbox:job:view'), async () => {
       await ask(api.GET(`${base}/jobs/{id}`, request));
       return { icon: 'jobs', word: `job ${id}`, to: link('jobs', id) };
     }],
@@ -45,7 +45,7 @@ export async function otherWithId(text: string, signal: AbortSignal): Promise<Na
       const group = groups.find((g) => g.fingerprint === id);
       return group && { icon: 'failures', word: `failures of ${group.eventType}`, to: link('failures', { consumer: group.consumer, eventType: group.eventType }) };
     }],
-    [!uuid.test(id) && /^[\w.:-]+$/.test(id), async () => {
+    [!uuid.test(id) && may('outbox:event:view') && /^[\w.:-]+$/.test(id), async () => {
       await ask(api.GET(`${base}/recurring-events/{id}`, request));
       return { icon: 'clock', word: `recurring event ${id}`, to: link('scheduled', id, { tab: 'recurring' }) };
     }],

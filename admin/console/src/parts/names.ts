@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import { api, ask } from '../api/client';
-import { may } from '../session';
+import { may, maySome } from '../session';
 import { minute } from '../time';
 
 /** Endpoint names by subscription. */
@@ -11,7 +11,7 @@ let loading = false;
 
 async function read(): Promise<[string, string][]> {
   if (may('outbox:webhook-endpoint:view')) return (await ask(api.GET('/api/v1/admin/outbox/webhook-endpoints'))).items.map((e) => [e.subscription, e.name]);
-  if (may('outbox:subscription:view')) return (await ask(api.GET('/api/v1/admin/outbox/subscriptions'))).items.map((s) => [s.name, s.title ?? '']);
+  if (maySome('outbox:subscription:view')) return (await ask(api.GET('/api/v1/admin/outbox/subscriptions'))).items.map((s) => [s.name, s.title ?? '']);
   return [];
 }
 

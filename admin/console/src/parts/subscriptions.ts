@@ -1,19 +1,19 @@
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { inScope } from '../api/outboxes';
-import { may } from '../session';
+import { may, maySome } from '../session';
 
 type Subscription = Schemas['Subscription'];
 
 /** All subscriptions, for pages that can do without; none if the token may not see them. */
 export function useSubscriptions(every?: number): Live<readonly Subscription[]> {
-  const allowed = may('outbox:subscription:view');
+  const allowed = maySome('outbox:subscription:view');
   return useLive('subscriptions', async (signal) => (allowed ? (await ask(api.GET('/api/v1/admin/outbox/subscriptions', { signal }))).items : []), every === undefined ? {} : { every });
 }
 
 /** The same with counts that cover what the overview covers, which may cost a request to each outbox. */
 export function useCountedSubscriptions(every: number, needed = true): Live<readonly Subscription[]> {
-  const allowed = needed && may('outbox:subscription:view');
+  const allowed = needed && maySome('outbox:subscription:view');
   return useLive(`counted subscriptions ${String(allowed)}`, async (signal) => (allowed ? (await ask(api.GET('/api/v1/admin/outbox/subscriptions', { signal, ...inScope() }))).items : []), { every: allowed ? every : 0 });
 }
 

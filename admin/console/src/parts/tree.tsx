@@ -11,6 +11,7 @@ import { may } from '../session';
 import { now, second, span } from '../time';
 import { count, gist, stateWord } from '../words';
 import { OutboxTag } from './outboxes';
+import { seesOnlyOwnEvents } from './owntrace';
 import { Failed } from './states';
 import { isPostponed, Mark, shapeOfState as shapeOf } from './status';
 import { At } from './when';
@@ -29,7 +30,7 @@ const isOpen = (step: Step) => ['waiting', 'running', 'retrying', 'postponed'].i
 /** Reads the tree of an id from all outboxes. Without an id it is empty. */
 export function useTree(id: string, traceId?: string): Live<Steps> {
   return useLive<Steps>(`tree ${id}`, async (signal) => {
-    if (!id) return { id, nodes: [] };
+    if (!id || seesOnlyOwnEvents()) return { id, nodes: [] };
     if (!traceId && several.peek()) spend(); // the server asks the outboxes a second time, for the traces that it found
     const tree = await ask(api.GET('/api/v1/admin/outbox/trace/{id}/tree', { params: { path: { id }, query: traceId ? { traceId: [traceId] } : {} }, signal, ...everywhere() }));
     return { ...tree, nodes: await explained(tree.nodes.map((n) => (n.planned ? { ...n, state: 'postponed' } : n)), signal) };

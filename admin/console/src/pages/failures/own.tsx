@@ -14,7 +14,7 @@ import type { Shape } from '../../parts/icon';
 import { Bar } from '../../parts/states';
 import { useSubscriptions } from '../../parts/subscriptions';
 import { link } from '../../router';
-import { caller, may } from '../../session';
+import { caller, maySome, mayFor, scopeOf } from '../../session';
 import { clock, minute, now, second, span } from '../../time';
 import { count, list, number } from '../../words';
 import { eventsOf, filterOf, type Group, isMixed, variantOf, whichOf, withMix } from './groups';
@@ -52,7 +52,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const one = () => tryOne({ ...filterOf(largest), paused: sub?.paused ?? false, replayAll: largest.total > 1 ? replayRest : undefined, pause: g.retryable > 0 ? stop : undefined, othersWork: others, after: again });
   const gone = away().map((s) => s.name);
   const not = gone.length > 0 && `${list(gone)} ${gone.length > 1 ? 'are' : 'is'} unavailable.`;
-  const can = (permission: string) => !not && may(permission);
+  const can = (permission: string) => !not && mayFor(permission, [g.consumer]);
   useKeys({
     ...(can('outbox:event:replay') && !skipped ? { r: replayAll } : {}), ...(can('outbox:event:skip') && g.status === 'failed' ? { s: skipAll } : {}),
   });
@@ -65,16 +65,16 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
       {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>{sub.name} is ordered: later events of {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} must wait.</Bar> : null}
       {g.exhausted > 0 && <HeldAggregates sub={sub} />}
       {advice && <Bar kind={shape === 'failed' ? '' : 'is-info'} shape={shape}>{advice}</Bar>}
-      {skipped && may('outbox:job:view') && <Skips group={g} again={again} />}
+      {skipped && maySome('outbox:job:view') && <Skips group={g} again={again} />}
       <div class="btns">
-        {sub?.paused && <ActButton main={best === 'resume'} permission="outbox:subscription:update" not={not} onClick={() => resume(sub.name, refresh)}>Resume {sub.name}</ActButton>}
-        {!skipped && <ActButton icon="replay" main={best === 'one'} permission="outbox:event:replay" not={not} onClick={one}>{g.total === 1 ? 'Try again' : 'Try one'}</ActButton>}
-        {g.total > 1 && !skipped && <ActButton main={best === 'all'} permission="outbox:event:replay" not={not} onClick={replayAll}>{some ? `Replay ${number(g.exhausted)} exhausted…` : 'Replay all…'}</ActButton>}
-        {g.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skipAll}>{g.total === 1 ? 'Skip…' : 'Skip all…'}</ActButton>}
-        {fails && stop && <ActButton icon="pause" main={best === 'pause'} permission="outbox:subscription:update" not={not} onClick={stop}>Pause {sub?.name}…</ActButton>}
+        {sub?.paused && <ActButton main={best === 'resume'} permission="outbox:subscription:update" of={scopeOf(sub)} not={not} onClick={() => resume(sub.name, refresh)}>Resume {sub.name}</ActButton>}
+        {!skipped && <ActButton icon="replay" main={best === 'one'} permission="outbox:event:replay" of={[g.consumer]} not={not} onClick={one}>{g.total === 1 ? 'Try again' : 'Try one'}</ActButton>}
+        {g.total > 1 && !skipped && <ActButton main={best === 'all'} permission="outbox:event:replay" of={[g.consumer]} not={not} onClick={replayAll}>{some ? `Replay ${number(g.exhausted)} exhausted…` : 'Replay all…'}</ActButton>}
+        {g.status === 'failed' && <ActButton permission="outbox:event:skip" of={[g.consumer]} not={not} onClick={skipAll}>{g.total === 1 ? 'Skip…' : 'Skip all…'}</ActButton>}
+        {fails && stop && <ActButton icon="pause" main={best === 'pause'} permission="outbox:subscription:update" of={scopeOf(sub)} not={not} onClick={stop}>Pause {sub?.name}…</ActButton>}
         <a class="btn btn-quiet" href={eventsOf(g)}>View events</a>
       </div>
-      {!may('outbox:event:replay') && !may('outbox:event:skip') && <p class="faint">{caller()} cannot replay or skip events.</p>}
+      {!mayFor('outbox:event:replay', [g.consumer]) && !mayFor('outbox:event:skip', [g.consumer]) && <p class="faint">{caller()} cannot replay or skip events.</p>}
     </>
   );
 }

@@ -4,6 +4,7 @@ import { ActButton } from '../../actions/act';
 import { many } from '../../actions/many';
 import { other } from '../../api/outboxes';
 import { displayName } from '../../parts/names';
+import { scopeOfGroup } from '../../parts/owntrace';
 import { endpointOf } from '../../parts/subscriptions';
 import { Bar } from '../../parts/states';
 import { link } from '../../router';
@@ -36,7 +37,7 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
       <div class="btns">
         {home && <a class="btn btn-main" href={home.href}>{home.word}</a>}
         {id && !deleted && <a class="btn btn-main" href={link('webhooks', id)}>View {endpoint?.name ?? 'endpoint'}</a>}
-        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !home} permission="outbox:dead-letter:replay" onClick={replay}>{g.exhausted > 1 ? 'Replay all…' : 'Replay…'}</ActButton>}
+        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !home} permission="outbox:dead-letter:replay" of={scopeOfGroup(g)} onClick={replay}>{g.exhausted > 1 ? 'Replay all…' : 'Replay…'}</ActButton>}
         {dead}
         {!id && <a class="btn btn-quiet" href={link('subscriptions', subscription)}>View {subscription}</a>}
       </div>

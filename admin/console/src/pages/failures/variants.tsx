@@ -4,6 +4,7 @@ import { ActButton } from '../../actions/act';
 import { many } from '../../actions/many';
 import { tryOne } from '../../actions/try';
 import { away } from '../../frame/status';
+import { scopeOfGroup } from '../../parts/owntrace';
 import { count, list, number } from '../../words';
 import { codeOf, eventsOf, filterOf, type Group, lettersOf, variantOf, whichOf } from './groups';
 
@@ -50,9 +51,9 @@ function OwnActions({ variant: v, again }: { variant: Group; again: () => void }
   const code = codeOf(v.variant);
   return (
     <div class="btns">
-      <ActButton permission="outbox:event:replay" not={not} onClick={one}>Try one with {code}</ActButton>
-      <ActButton permission="outbox:event:replay" not={not} onClick={replay}>Replay {number(v.exhausted || v.total)} × {code}…</ActButton>
-      <ActButton permission="outbox:event:skip" not={not} onClick={skip}>Skip {number(v.total)} × {code}…</ActButton>
+      <ActButton permission="outbox:event:replay" of={[v.consumer]} not={not} onClick={one}>Try one with {code}</ActButton>
+      <ActButton permission="outbox:event:replay" of={[v.consumer]} not={not} onClick={replay}>Replay {number(v.exhausted || v.total)} × {code}…</ActButton>
+      <ActButton permission="outbox:event:skip" of={[v.consumer]} not={not} onClick={skip}>Skip {number(v.total)} × {code}…</ActButton>
     </div>
   );
 }
@@ -61,5 +62,5 @@ function TapActions({ variant: v, to, again }: { variant: Group; to: string; aga
   if (v.exhausted === 0) return null;
   const filter = { subscription: v.subscription, source: v.source, fingerprint: v.fingerprint, variant: v.variant, errorText: v.errorText, latest: true };
   const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(v, to), after: again });
-  return <div class="btns"><ActButton permission="outbox:dead-letter:replay" onClick={replay}>Replay {number(v.exhausted)} × {codeOf(v.variant)}…</ActButton></div>;
+  return <div class="btns"><ActButton permission="outbox:dead-letter:replay" of={scopeOfGroup(v)} onClick={replay}>Replay {number(v.exhausted)} × {codeOf(v.variant)}…</ActButton></div>;
 }

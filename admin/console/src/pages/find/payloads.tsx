@@ -5,6 +5,7 @@ import { api, ask, Problem } from '../../api/client';
 import { everywhere, unanswered } from '../../api/outboxes';
 import { Icon } from '../../parts/icon';
 import { OutboxTag, Unanswered } from '../../parts/outboxes';
+import { seesOnlyOwnEvents } from '../../parts/owntrace';
 import { Ago, At } from '../../parts/when';
 import { link } from '../../router';
 
@@ -27,7 +28,7 @@ async function read(list: typeof lists[number], payloadText: string, cursor: str
 
 /** The next page of each list, with all hits so far. */
 function further(text: string, before: readonly Page[], signal: AbortSignal): Promise<Page[]> {
-  return Promise.all(lists.map(async (list, i) => {
+  return Promise.all(lists.filter((list) => list === 'events' || !seesOnlyOwnEvents()).map(async (list, i) => {
     const last = before[i];
     if (last && !last.nextCursor) return last;
     const page = await read(list, text, last?.nextCursor, signal);

@@ -85,7 +85,7 @@ function curve(from: number, to: number): string {
 
 function lanesOf(subscriptions: readonly Subscription[], queues: Counts): Lane[] {
   const lanes = subscriptions.map(laneOf).filter((l) => l.subscription?.exists === true || kindOf(l.counts) !== '')
-    .sort((a, b) => ranks[b.kind] - ranks[a.kind] || b.counts.exhausted - a.counts.exhausted || b.counts.waiting - a.counts.waiting || b.counts.running - a.counts.running || a.name.localeCompare(b.name));
+    .sort((a, b) => Number(!!a.subscription?.withheld) - Number(!!b.subscription?.withheld) || ranks[b.kind] - ranks[a.kind] || b.counts.exhausted - a.counts.exhausted || b.counts.waiting - a.counts.waiting || b.counts.running - a.counts.running || a.name.localeCompare(b.name));
   if (lanes.length > mostLanes + 1) {
     const rest = lanes.splice(mostLanes);
     const counts = sumOf(rest.map((l) => l.counts));

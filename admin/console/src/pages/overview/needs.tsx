@@ -11,10 +11,11 @@ import { countsOf, eventsLink, failingText, sumOf } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { displayName } from '../../parts/names';
 import { OutboxTag } from '../../parts/outboxes';
+import { seesOnlyOwnEvents } from '../../parts/owntrace';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link, root } from '../../router';
 import { arePostponed, isBlocked, isDoctors, isHeld, isOverdue, isRecurring, isStoppedService, runbookOf } from '../../runbook';
-import { may } from '../../session';
+import { may, scopeOf } from '../../session';
 import { clock, now, span } from '../../time';
 import { capital, count, gist } from '../../words';
 import { type Endpoint, topicsConsumer } from '../webhooks/endpoints';
@@ -144,6 +145,7 @@ function stateOf(c: Need): string {
 /** Where a cause is shown whole. An outbox that this console cannot reach may have a console of its own. */
 function pageOf(c: Cause): string {
   const outbox = other(c.outbox ?? c.source);
+  if (seesOnlyOwnEvents() && (isRecurring(c) || isDoctors(c))) return link('events', { outbox, consumer: c.consumer });
   if (isRecurring(c)) return link('scheduled', c.sampleId ?? '', { outbox, tab: 'recurring' });
   if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
   if (arePostponed(c)) return link('events', { outbox, state: 'postponed', consumer: c.consumer, eventType: c.eventType });
@@ -176,6 +178,6 @@ function remedy(c: Need, sub: Subscription | undefined, first: boolean, again: (
   if (c.code === 'outbox-unanswered') return null;
   if ((c.kind === 'server' || c.code === 'server-away') && may('outbox:doctor:view')) return <a class={`btn ${first ? 'btn-main' : ''}`} href={link('doctor', { outbox: other(c.outbox) })}>Run checks</a>;
   if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Send ping</ActButton></>;
-  if (sub?.paused) return <>{look}<ActButton main={first} permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
-  return <>{look}{pausable && <ActButton icon="pause" main={first && c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;
+  if (sub?.paused) return <>{look}<ActButton main={first} permission="outbox:subscription:update" of={scopeOf(sub)} onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
+  return <>{look}{pausable && <ActButton icon="pause" main={first && c.needsPerson} permission="outbox:subscription:update" of={scopeOf(sub)} onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;
 }

@@ -4,7 +4,7 @@ import type { Schemas } from '../../api/client';
 import { Copy } from '../../parts/copy';
 import { At } from '../../parts/when';
 import { link } from '../../router';
-import { me } from '../../session';
+import { me, may } from '../../session';
 import { capital } from '../../words';
 import type { Detail, Kind } from './kind';
 
@@ -27,7 +27,7 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
         {row('Failed attempts', r.retryCount > r.maxRetries ? String(r.retryCount) : `${r.retryCount} of ${r.maxRetries}`)}
         {row('Error', r.errorCode && <a class="link mono" href={link(kind.path, kind.noun === 'event' ? { errorCode: r.errorCode, consumer: r.consumer } : { status: r.status, consumer: r.consumer })}>{r.errorCode}</a>)}
         {row('Waits behind', r.heldBy && <a class="link mono" href={link('events', r.heldBy)}>{r.heldBy}</a>)}
-        {row('Copy of', r.publishedId && <a class="link" href={link('published', r.publishedId)}>the published event</a>)}
+        {row('Copy of', r.publishedId && may('outbox:event:view') && <a class="link" href={link('published', r.publishedId)}>the published event</a>)}
         {row('Duplicate of', r.duplicateOf && <a class="link mono" href={link(kind.path, r.duplicateOf)}>{r.duplicateOf}</a>)}
       </dl>
     </section>

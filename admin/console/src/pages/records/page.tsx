@@ -15,12 +15,13 @@ import { Holds } from '../../parts/held';
 import { Icon, type Shape } from '../../parts/icon';
 import { Headers, Payload } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
+import { traceOfEvent } from '../../parts/owntrace';
 import { Bar, Failed, Part } from '../../parts/states';
 import { isPostponed, shapeOf, wordOf } from '../../parts/status';
 import { useSubscriptions } from '../../parts/subscriptions';
 import { Tree } from '../../parts/tree';
 import { go, link } from '../../router';
-import { caller, may } from '../../session';
+import { caller, mayFor, ofTeam } from '../../session';
 import { now, second, span } from '../../time';
 import { list } from '../../words';
 import { SimilarFailures } from './alone';
@@ -43,7 +44,7 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
   const live = useLive<Read>(`${kind.noun} ${id}`, async (signal) => {
     const [{ value, etag }, trace] = await Promise.all([
       kind.get(id, signal),
-      ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal })).catch((e: unknown) => {
+      traceOfEvent(id, signal).catch((e: unknown) => {
         if (e instanceof Problem) return e;
         throw e;
       }),
@@ -96,16 +97,16 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
     live.again();
   };
   const act = (what: What) => () => decide(kind, what, r, { etag, after, paused: owner?.paused ? owner.name : undefined });
-  const key = (what: What) => () => { if (!whyNot(kind, what, r) && may(permissionOf(kind, what))) act(what)(); };
+  const key = (what: What) => () => { if (!whyNot(kind, what, r) && mayFor(permissionOf(kind, what), [r.consumer])) act(what)(); };
   useKeys({ r: key('replay'), s: key('skip'), y: () => void copy(r.id, `the ${kind.noun} id`) });
   const button = (what: What, word: string, more: { icon?: 'replay' | 'skip' | 'person'; main?: boolean } = {}) => (
-    <ActButton {...more} permission={permissionOf(kind, what)} not={whyNot(kind, what, r)} onClick={act(what)}>{word}</ActButton>
+    <ActButton {...more} permission={permissionOf(kind, what)} of={[r.consumer]} not={whyNot(kind, what, r)} onClick={act(what)}>{word}</ActButton>
   );
   const deeds: What[] = ['replay', 'skip', 'done', 'fail', ...(kind.noun === 'command' ? ['running' as const] : [])];
-  const lacking = new Set(deeds.map((what) => permissionOf(kind, what)).filter((permission) => !may(permission)));
-  const reasons = new Set(deeds.flatMap((what) => (may(permissionOf(kind, what)) ? (whyNot(kind, what, r) ?? []) : [])));
+  const lacking = new Set(deeds.map((what) => permissionOf(kind, what)).filter((permission) => !mayFor(permission, [r.consumer])));
+  const reasons = new Set(deeds.flatMap((what) => (mayFor(permissionOf(kind, what), [r.consumer]) ? (whyNot(kind, what, r) ?? []) : [])));
   const noCopy = whyNoCopy(r);
-  if (noCopy) reasons.add(noCopy);
+  if (noCopy && !ofTeam()) reasons.add(noCopy);
   if (refusal()) reasons.add(refusal());
   if (lacking.size > 0) reasons.add(`${caller()} lacks ${list([...lacking])}.`);
 
@@ -140,7 +141,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
             {button('replay', 'Replay', { icon: 'replay', main: state === 'waits' && !owner?.paused })}
             {button('skip', 'Skip…', { icon: 'skip' })}
           </section>
-          {r.running?.canCancel && !r.running.pastTimeout && <section class="sec acts-more" aria-label="Its running handler"><CancelButtons run={r.running} after={live.again} /></section>}
+          {r.running?.canCancel && !r.running.pastTimeout && <section class="sec acts-more" aria-label="Its running handler"><CancelButtons run={r.running} of={[r.consumer]} after={live.again} /></section>}
           <section class="sec acts-more" aria-label="More actions">
             {kind.noun === 'event' && <ReplaceButton event={r} etag={etag} after={after} />}
             {kind.noun === 'command' && button('running', 'Take over…', { icon: 'person' })}

@@ -8,6 +8,7 @@ import { Sign } from '../../parts/icon';
 import { Bar } from '../../parts/states';
 import { shapeOfState } from '../../parts/status';
 import { link, place } from '../../router';
+import { may } from '../../session';
 import { second } from '../../time';
 import { capital, number } from '../../words';
 import type { Kind, Query } from './kind';
@@ -92,7 +93,7 @@ export function WithoutCopy({ counts }: { counts: Counts | null | undefined }): 
   const published = link('published', { outbox: all ? '*' : undefined, eventType: query.get('eventType') ?? undefined, tenant: query.get('tenant') ?? undefined });
   return (
     <Bar kind="is-info" shape="pending">
-      {figure(counts, 'withoutCopy')} more {counts.withoutCopy === 1 ? 'is' : 'are'} waiting, but not listed. A <a class="link" href={published}>published event</a> appears here once the relay has copied it for its subscriber.
+      {figure(counts, 'withoutCopy')} more {counts.withoutCopy === 1 ? 'is' : 'are'} waiting, but not listed. A {may('outbox:event:view') ? <a class="link" href={published}>published event</a> : 'published event'} appears here once the relay has copied it for its subscriber.
     </Bar>
   );
 }

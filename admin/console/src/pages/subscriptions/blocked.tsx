@@ -11,7 +11,7 @@ import { Sign } from '../../parts/icon';
 import { Part } from '../../parts/states';
 import { Ago } from '../../parts/when';
 import { link } from '../../router';
-import { may } from '../../session';
+import { maySome, scopeOf } from '../../session';
 import { now, span } from '../../time';
 import { count, gist, number } from '../../words';
 import type { Subscription } from './condition';
@@ -38,7 +38,7 @@ export function Blocked({ sub, again }: { sub: Subscription; again: () => void }
 }
 
 function Item({ sub, aggregate: a, again }: { sub: Subscription; aggregate: Aggregate; again: () => void }): JSX.Element {
-  const allowed = may('outbox:event:view');
+  const allowed = maySome('outbox:event:view');
   const live = useLive(`blocking ${a.eventId}`, async (signal) => (allowed ? askRecord(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id: a.eventId } }, signal, ...everywhere() })) : null));
   const elsewhere = live.error?.status === 404; // in an outbox that this server does not know
   const later = a.blocked ? count(a.blocked, 'event') : 'Later events';
@@ -73,8 +73,8 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
       </p>
       {sub.kind === 'owner' && (
         <div class="btns">
-          <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>{next ? 'Retry now…' : 'Replay…'}</ActButton>
-          <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>Skip…</ActButton>
+          <ActButton icon="replay" permission="outbox:event:replay" of={scopeOf(sub)} onClick={() => replayEvent(target)}>{next ? 'Retry now…' : 'Replay…'}</ActButton>
+          <ActButton icon="skip" permission="outbox:event:skip" of={scopeOf(sub)} onClick={() => skipEvent(target)}>Skip…</ActButton>
         </div>
       )}
     </>

@@ -25,11 +25,11 @@ export function inTrouble(row: Row): boolean {
   return row.condition.rank >= troubled || row.counts.exhausted + row.counts.retrying > 0;
 }
 
-/** Subscriptions with what is the matter with each, by service. Trouble comes first, among services and within each. */
+/** Subscriptions with what is the matter with each, by service. A team's own come first, then trouble, among services and within each. */
 export function rowsOf(subs: readonly Subscription[], endpoints: ReadonlyMap<string, Endpoint>): Row[] {
   const rows = subs.map((sub) => rowOf(sub, endpoints.get(sub.name)))
-    .sort((a, b) => b.condition.rank - a.condition.rank || b.counts.waiting - a.counts.waiting || a.name.localeCompare(b.name));
-  const rank = (of: readonly Row[]) => of[0]?.condition.rank ?? 0;
+    .sort((a, b) => Number(!!a.sub.withheld) - Number(!!b.sub.withheld) || b.condition.rank - a.condition.rank || b.counts.waiting - a.counts.waiting || a.name.localeCompare(b.name));
+  const rank = (of: readonly Row[]) => (of[0]?.sub.withheld ? -1 : (of[0]?.condition.rank ?? 0));
   return [...Map.groupBy(rows, (r) => r.service)].sort(([a, ofA], [b, ofB]) => rank(ofB) - rank(ofA) || a.localeCompare(b)).flatMap(([, of]) => of);
 }
 

@@ -17,7 +17,7 @@ import { Mark } from '../../parts/status';
 import { endpointOf } from '../../parts/subscriptions';
 import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
-import { may } from '../../session';
+import { may, maySome, scopeOf, caller } from '../../session';
 import { clock, exactSpan, minute, now, second } from '../../time';
 import { count, number } from '../../words';
 import { sentenceOf } from '../audit-words';
@@ -45,9 +45,14 @@ export function SubscriptionPane({ name, endpoint, changed }: Props): JSX.Elemen
     <Pane name={displayName(name)} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '', service: query.get('service') ?? '' }), word: 'Subscribers' }} live={live}>
       {live.error?.status === 404 && !live.value
         ? <p class="dim">Subscriber not found.</p>
-        : <Part live={live} what="this subscriber">{() => row && <Whole row={row} again={again} />}</Part>}
+        : <Part live={live} what="this subscriber">{() => row && (row.sub.withheld ? <Outline sub={row.sub} /> : <Whole row={row} again={again} />)}</Part>}
     </Pane>
   );
+}
+
+/** What a team sees of another's subscriber. */
+function Outline({ sub }: { sub: Row['sub'] }): JSX.Element {
+  return <><CountList sub={sub} /><p class="dim">{caller()} shows only the state and counts of this subscriber.</p></>;
 }
 
 function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.Element {
@@ -58,7 +63,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
     audit.again();
   };
   const stalled = sub.health?.conditions?.some((c) => c.state === 'stalled'); // then the buttons of its runs are what helps
-  const runs = <Runs all={sub.running ?? []} again={again} />;
+  const runs = <Runs all={sub.running ?? []} of={scopeOf(sub)} again={again} />;
   return (
     <>
       {sub.paused && <PausedBy audit={audit} />}
@@ -67,8 +72,8 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
       <div class="btns">
         {row.counts.exhausted > 0 && <a class={`btn ${sub.paused ? '' : 'btn-main'}`} href={link('failures', { handler: sub.name, show: 'exhausted' })}>Review and replay</a>}
         {sub.paused || sub.awaitsEmptying
-          ? <ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
-          : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'This subscriber was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
+          ? <ActButton main permission="outbox:subscription:update" of={scopeOf(sub)} onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
+          : <ActButton icon="pause" permission="outbox:subscription:update" of={scopeOf(sub)} not={!sub.exists && 'This subscriber was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
         {endpoint && <a class="btn" href={link('webhooks', endpoint.id)}>View endpoint</a>}
         {sub.kind === 'owner' && <a class="btn btn-quiet" href={eventsLink({ consumer: sub.consumers })}>View events</a>}
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
@@ -79,7 +84,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
       <SlotHolders sub={sub} />
       {!stalled && runs}
       <Blocked sub={sub} again={again} />
-      {may('outbox:event:view') && <Fails sub={sub} />}
+      {maySome('outbox:event:view') && <Fails sub={sub} />}
       <Tenants sub={sub} />
       <LastHour subscription={sub.name} />
       <Facts row={row} />

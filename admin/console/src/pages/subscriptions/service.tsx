@@ -25,7 +25,7 @@ export function useServices(): ReadonlyMap<string, Service> {
 }
 
 export function isStopped(s: Service): boolean {
-  return s.name !== '' && s.processes.length === 0;
+  return s.name !== '' && !s.withheld && s.processes.length === 0;
 }
 
 interface Props {
@@ -77,7 +77,7 @@ function Processes({ all, open }: { all: Service['processes']; open: boolean }):
 const cancellableAfter = 10 * second;
 
 /** Running handlers, the longest first. named says the subscriber of each. With again, a long run can be cancelled. */
-export function Runs({ all, named, again }: { all: Service['running']; named?: boolean; again?: () => void }): JSX.Element | null {
+export function Runs({ all, named, of = [], again }: { all: Service['running']; named?: boolean; of?: readonly string[]; again?: () => void }): JSX.Element | null {
   if (all.length === 0) return null;
   return (
     <ul class="runs" aria-label="Handlers that have run longest">
@@ -89,7 +89,7 @@ export function Runs({ all, named, again }: { all: Service['running']; named?: b
               {named && `${displayName(run.subscription)}: `}<a class="link" href={link('events', run.eventId)}>{runName(run, all)}</a> has been running
               for <b><Ago at={run.since} /></b> on {run.instance}{run.pastTimeout && ', past its timeout'}
             </span>
-            {again && run.canCancel && now.value - Date.parse(run.since) >= cancellableAfter && <div class="btns"><CancelButtons run={run} name={runName(run, all)} after={again} /></div>}
+            {again && run.canCancel && now.value - Date.parse(run.since) >= cancellableAfter && <div class="btns"><CancelButtons run={run} of={of} name={runName(run, all)} after={again} /></div>}
           </div>
         </li>
       ))}
