@@ -288,7 +288,8 @@ func TestTeamsJobLeavesAnEventThatAppearsLater(t *testing.T) {
 	runStatements(t, s.env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id)
 		values ('`+id+`', 'billing', 'a.b', 'a', '1', '{}', 'application/json', '{}', 't')`)
 	job := as[client.Job](s, token, "POST", "/events/skip-batch", `{"preview":"`+p.Preview+`"}`, 202)
-	if job = s.awaitJob(token, job.Id, ended); job.Replayed != 0 || job.Refused[0].Code != "not_found" {
+	job = s.awaitJob(token, job.Id, ended)
+	if job.Replayed != 0 || job.Refused[0].Code != "not_found" {
 		t.Errorf("got %+v; want the event refused as not found", job)
 	}
 }

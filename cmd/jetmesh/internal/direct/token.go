@@ -105,8 +105,8 @@ func newTokenCreate(s *settings.Settings) *cobra.Command {
 	var lifetime time.Duration
 	var o settings.OutputFormat
 	cmd := &cobra.Command{
-		Use:     "create --name NAME --permission PERMISSION [--permission …] [--expires-in 720h]",
-		Short:   "Create a token and print it once",
+		Use:   "create --name NAME --permission PERMISSION [--permission …] [--expires-in 720h]",
+		Short: "Create a token and print it once",
 		Example: "  jetmesh token create --name console --permission outbox:event:view --permission outbox:event:replay --expires-in 2160h\n" +
 			"  jetmesh token create --name mail-team --permission operator@mail --permission operator@sms",
 		Long: `Create a token and print it once: only its SHA-256 is kept. Give it to jetmesh as JETMESH_TOKEN.
