@@ -330,3 +330,59 @@ func TestScopedSetsHaveOnlyScopedPermissions(t *testing.T) {
 		}
 	}
 }
+
+func TestTeamThatSharesASubscriptionSeesOnlyItsState(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t))
+	s.env.Relay(outbox.RelayConfig{})
+	var subs []mesh.Subscription
+	for _, consumer := range []string{"mail", "billing"} {
+		sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			if d.AggregateID == "unpaid" {
+				return mesh.Postpone(time.Hour, errors.New("not paid yet"))
+			}
+			return mesh.RetryAfter(time.Hour, errors.New("down"))
+		})
+		sub.Name = "shop"
+		sub.Ordered = true
+		subs = append(subs, sub)
+	}
+	s.env.Handle(subs...)
+	unpaid := meshtest.Event("billing")
+	unpaid.AggregateID = "unpaid"
+	written := s.env.Write(unpaid, meshtest.Event("billing"), meshtest.Event("mail"))
+	postponed, head, ours := written[0].Row.ID, written[1].Row.ID, written[2].Row.ID
+	meshtest.Await(t, "the reasons", func() bool {
+		return decoded[client.EventDetail](s, "GET", "/events/"+ours, "").WaitReason.EventId == head &&
+			decoded[client.EventDetail](s, "GET", "/events/"+postponed, "").WaitReason.Code == "postponed_in_order"
+	})
+	token := s.newToken("mail", "operator@mail")
+	if why := as[client.EventDetail](s, token, "GET", "/events/"+ours, "", 200).WaitReason; strings.Contains(fmt.Sprint(why), head) {
+		t.Errorf("the reason names another team's event: %+v", why)
+	}
+	if p := as[client.BatchPreview](s, token, "POST", "/events/skip-batch", `{"dryRun":true,"ids":["`+postponed+`"]}`, 200); p.Planned > 0 {
+		t.Errorf("the preview describes another team's event: %+v", p)
+	}
+	decoded[client.Subscription](s, "POST", "/subscriptions/shop/pause", `{"until":"`+time.Now().Add(time.Hour).UTC().Format(time.RFC3339)+`"}`)
+	meshtest.Await(t, "the team's overview to name the pause", func() bool {
+		return strings.Contains(fmt.Sprint(as[client.Overview](s, token, "GET", "/overview", "", 200).Causes), "has the state paused")
+	})
+}
+
+func TestTeamKeepsTheDeadLettersOfARemovedSubscription(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	_, stop := env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("refused"))
+	}))
+	env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
+	stop()
+	m := env.NewMesh()
+	if err := m.JetStream().DeleteConsumer(t.Context(), m.Names.EventsStream(), m.Names.OwnerDurable("mail")); err != nil {
+		t.Fatal(err)
+	}
+	s := serve(t, env)
+	token := s.newToken("mail", "operator@mail")
+	meshtest.Await(t, "the dead letter", func() bool { return len(as[client.DeadLetterPage](s, token, "GET", "/dead-letters", "", 200).Items) == 1 })
+}

@@ -17,6 +17,9 @@ import (
 // ViewJobs is the permission to view jobs that others have started.
 const ViewJobs = "outbox:job:view"
 
+// maxScope is the most subscribers that a filter of events takes.
+const maxScope = 100
+
 // scopable has the permissions that may name a subscriber.
 var scopable = []string{
 	"outbox:dead-letter:discard", "outbox:dead-letter:replay", ViewDeadLetters,

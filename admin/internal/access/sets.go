@@ -41,10 +41,15 @@ func Expand(names []string) []string {
 
 // CheckNames returns an error if a name is neither a set, nor "*", nor one of the known permissions, nor a valid scoped one.
 func CheckNames(names, known []string) error {
+	subscribers := map[string]bool{}
 	for _, name := range names {
 		if unscoped, subscriber, scoped := strings.Cut(name, "@"); scoped {
 			if err := checkScoped(unscoped, subscriber); err != nil {
 				return err
+			}
+			subscribers[subscriber] = true
+			if len(subscribers) > maxScope {
+				return fmt.Errorf("at most %d subscribers may follow an @: grant the permission without one, or make several tokens", maxScope)
 			}
 		} else if name != "*" && sets[name] == nil && !slices.Contains(known, name) {
 			return fmt.Errorf("%.80q is not a permission: choose from the sets viewer, operator and admin, from %s, and *",

@@ -115,6 +115,9 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 		}
 		onlyFailures := b.Filter != nil && b.Filter.Planned != nil && !*b.Filter.Planned
 		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c outbox.Selected) (wanted bool) {
+			if !access.ScopeOf(ctx).Covers(c.Consumer) {
+				return true // the job refuses it, and the preview says nothing about it
+			}
 			if unstored.Postponed[c.ID] && onlyFailures {
 				return false
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/eventstate"
@@ -57,7 +58,7 @@ func (s *Handlers) postponedAmong(ctx context.Context, ids []string) (postponed 
 	}
 	waits, err := s.Waits(ctx, seqs)
 	for _, c := range selected {
-		if waits[c.Seq].Kind.IsPlanned() {
+		if waits[c.Seq].Kind.IsPlanned() && access.ScopeOf(ctx).Covers(c.Consumer) {
 			postponed = append(postponed, c.ID)
 		}
 	}

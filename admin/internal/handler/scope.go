@@ -58,7 +58,7 @@ func (s *Deps) CheckDeadFilter(ctx context.Context, subscription, consumer strin
 		return err
 	case state.Kind != mesh.KindOwner:
 		return access.OutOfScope(ctx)
-	case slices.ContainsFunc(state.Consumers, func(name string) bool { return slices.Contains(*scope, name) }):
+	case consumer != "", slices.ContainsFunc(state.Consumers, func(name string) bool { return slices.Contains(*scope, name) }):
 		return nil
 	}
 	return access.CheckScope(ctx, state.Consumers...)

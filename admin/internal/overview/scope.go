@@ -74,8 +74,33 @@ func (s *Handlers) scopedCauses(ctx context.Context, o *draft, permission string
 		})
 	case permission == access.ViewSubscriptions:
 		s.addScoped(o, snap, scope, func() { subscriptionCauses(o, withOwnSubscriptions(snap, scope), facts) })
+		o.add(sharedCauses(snap, scope, facts)...)
 	default:
 		return false
 	}
 	return true
+}
+
+// sharedCauses names the state of each subscription that a team shares with others, if that keeps the team's events from
+// being handled. The evidence may describe the others' events.
+func sharedCauses(snap *snapshot.Snapshot, scope access.Scope, facts *subhealth.Facts) (causes []cause) {
+	for i := range snap.Subscriptions {
+		sub := &snap.Subscriptions[i]
+		own := slices.IndexFunc(sub.Consumers, func(name string) bool { return scope.Covers(name) })
+		if sub.Kind != mesh.KindOwner || sub.Durable == nil || own < 0 || ops.Owns(scope, sub) {
+			continue
+		}
+		for _, c := range facts.Of(sub).Conditions {
+			if c.State == subhealth.Paused || c.Level == subhealth.Attention && c.State != subhealth.Failing && c.State != subhealth.Retrying {
+				causes = append(causes, codedCause(client.Cause{
+					Kind: "subscription", Code: client.EventsWaiting, ErrorCode: "subscription_" + c.State, NeedsPerson: c.Level == subhealth.Attention,
+					Subscription: sub.Name, Since: c.Since.UTC(), Command: "events ls --status waiting --consumer " + sub.Consumers[own],
+					Text:   sub.Name + ", which handles the events of " + sub.Consumers[own] + ", has the state " + c.State + ".",
+					Remedy: "Ask somebody who has the rights for all its subscribers.",
+				}))
+				break
+			}
+		}
+	}
+	return causes
 }

@@ -290,16 +290,17 @@ func (x *Explainer) ownerOf(consumer string) *owner {
 }
 
 func (x *Explainer) headsOf(sub *mesh.SubscriptionState) map[[2]string]string {
-	heads := map[[2]string]string{}
+	heads, scope := map[[2]string]string{}, x.actor.ScopeOf(access.ViewEvents) // a subscription may serve several teams
 	for i := range x.snap.Blocked[sub.Name] {
-		b := &x.snap.Blocked[sub.Name][i]
-		heads[[2]string{b.AggregateType, b.AggregateID}] = b.Head.EventID
+		if b := &x.snap.Blocked[sub.Name][i]; scope.Covers(b.Head.Consumer) {
+			heads[[2]string{b.AggregateType, b.AggregateID}] = b.Head.EventID
+		}
 	}
 	if !sub.Durable.Ordered {
 		return heads
 	}
 	for _, r := range x.snap.runningRows() {
-		if slices.Contains(sub.Consumers, r.Consumer) {
+		if slices.Contains(sub.Consumers, r.Consumer) && scope.Covers(r.Consumer) {
 			heads[[2]string{r.AggregateType, r.AggregateID}] = r.ID
 		}
 	}

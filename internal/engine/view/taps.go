@@ -36,6 +36,9 @@ func (v *View) refreshTaps(ctx context.Context, last *listing) error {
 	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
 		return err
 	}
+	if last.names == nil {
+		v.learnFormerOwners(ctx)
+	}
 	*last = listing{consumers: consumers, names: names}
 	if err == nil && consumers >= 0 {
 		last.at = time.Now()
@@ -51,4 +54,19 @@ func (v *View) refreshTaps(ctx context.Context, last *listing) error {
 		}
 	}
 	return nil
+}
+
+// learnFormerOwners finds the owners that were renamed or removed before the view began. Their dead letters remain.
+func (v *View) learnFormerOwners(ctx context.Context) {
+	subs, err := v.registry.Subscriptions(ctx)
+	if err != nil {
+		v.bus.Log.Debug().Err(err).Msg("cannot list the former subscriptions")
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, s := range subs {
+		if _, known := v.taps[s.Name]; !known && s.Kind == meshtype.KindOwner && s.Durable == nil {
+			v.taps[s.Name] = false
+		}
+	}
 }
