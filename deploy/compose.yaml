@@ -42,19 +42,12 @@ services:
     ports: ["127.0.0.1:4222:4222"]
     restart: unless-stopped
 
-  migrate:
+  setup:
     <<: *jetmesh
-    command: [migrate, up]
+    command: [setup]
     environment: *servers
     depends_on:
       postgres: {condition: service_healthy}
-
-  topology:
-    <<: *jetmesh
-    command: [topology, apply]
-    environment:
-      JETMESH_NATS_URL: nats://admin:${JETMESH_ADMIN_PASSWORD:?}@nats:4222
-    depends_on:
       nats: {condition: service_started}
     restart: on-failure:10 # NATS may not listen yet
 
@@ -67,8 +60,7 @@ services:
       JETMESH_ADMIN_LISTEN: :8080
     ports: ["127.0.0.1:9464:9464", "127.0.0.1:8080:8080"]
     depends_on:
-      migrate: {condition: service_completed_successfully}
-      topology: {condition: service_completed_successfully}
+      setup: {condition: service_completed_successfully}
     stop_grace_period: 60s
     restart: unless-stopped
 

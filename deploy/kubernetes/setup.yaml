@@ -1,4 +1,5 @@
 # Tables, then streams: once with each release, before jetmesh.yaml. Its name is new each time: kubectl create, not apply.
+# These are the parts of `jetmesh setup`, kept apart so that each container has only one server's password.
 # Kustomize needs a fixed name: see docs/operating/install.md#kustomize.
 apiVersion: batch/v1
 kind: Job

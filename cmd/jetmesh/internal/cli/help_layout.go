@@ -19,7 +19,7 @@ var jobs = []struct{ title, commands string }{
 	{"Commands for events:", "events dead published scheduled recurring jobs"},
 	{"Commands for subscribers and partners:", "subs topics webhooks rules contracts"},
 	{"Commands for sagas and flows:", "sagas commands"},
-	{"Commands to run a mesh:", "dev serve migrate topology token config"},
+	{"Commands to run a mesh:", "dev setup serve migrate topology token config"},
 	{rareTitle, "audit relays erase recover outbox support bench version completion help"},
 }
 
@@ -53,8 +53,9 @@ func layOutHelp(root *cobra.Command) {
 		Long: `Most commands for operators call the admin server, and need its URL and a token:
 
 ` + flagLines(func(*pflag.Flag) bool { return true }, admin) + `
-dev, serve, migrate, topology, token, doctor, support, erase, topics, outbox, recover and most subs commands
-connect to Postgres and NATS themselves. All commands take these flags:
+dev, setup, serve, migrate, topology, token, doctor, support, erase, topics, outbox, recover and most subs
+commands connect to Postgres and NATS themselves. If JETMESH_NATS_URL has the user relay, operators' commands
+use JETMESH_ADMIN_NATS_URL of the same server instead. All commands take these flags:
 
 ` + flagLines(func(*pflag.Flag) bool { return true }, root.PersistentFlags()) + `
 Each flag may be given as a variable instead (JETMESH_MAX_LAG for --max-lag), or in the YAML file that --config names,

@@ -32,11 +32,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 	var source string
 	up := &cobra.Command{Use: "up", Short: "Create the schema and apply missing migrations; safe to run concurrently", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
-			err := schema.Migrate(ctx, conn)
-			if errors.Is(err, outbox.ErrMetaEmpty) {
-				err = restoreMeta(s, cmd, conn, source, err)
-			}
-			if err != nil {
+			if err := migrateUp(ctx, s, cmd, conn, source); err != nil {
 				return err
 			}
 			return printStatus(ctx, cmd, conn, schema)
@@ -83,6 +79,15 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 
 	cmd.AddCommand(up, down, status, validate, newMigrateSQL(s), newMigrateGrants(s))
 	return cmd
+}
+
+// migrateUp applies the missing migrations, and repairs an emptied meta table.
+func migrateUp(ctx context.Context, s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, source string) error {
+	err := outbox.Schema(s.Schema).Migrate(ctx, conn)
+	if errors.Is(err, outbox.ErrMetaEmpty) {
+		return restoreMeta(s, cmd, conn, source, err)
+	}
+	return err
 }
 
 // restoreMeta repairs an emptied meta table and finishes the migration. If no source id is given or found, it returns

@@ -78,33 +78,64 @@ func applyGrants(s *settings.Settings, cmd *cobra.Command, kind, user string) er
 	if err := outbox.Schema(s.Schema).ValidateMigrations(ctx, conn); err != nil {
 		return err
 	}
-	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		// For a user who may read a table but does not own it, Postgres grants nothing and only warns.
-		var foreign string
-		err := tx.QueryRow(ctx, `select coalesce(min(relname::text), '') from pg_class c join pg_namespace n on n.oid = relnamespace
-			where nspname = $1 and relkind = 'r' and not (pg_has_role(relowner, 'usage') and pg_has_role(nspowner, 'usage'))`, s.Schema).Scan(&foreign)
-		if foreign != "" {
-			return fmt.Errorf("this user does not own %s.%s and its schema: give the owner's --database-url, or a superuser's; "+
-				"if another user has run a migration, first run `reassign owned by THAT_USER to THE_OWNER`", s.Schema, foreign)
-		}
-		for _, g := range pgrights.Grants(kind) {
-			if err == nil {
-				_, err = tx.Exec(ctx, g.SQL(s.Schema, user))
-			}
-		}
+	if _, err := grant(cmd, conn, s.Schema, kind, user); err != nil {
 		return err
-	})
-	if err != nil {
-		return fmt.Errorf("nothing was granted: %w", err)
-	}
-	if pgrights.NeedsMonitor(kind) {
-		var has bool
-		if err := conn.QueryRow(ctx, `select pg_has_role($1, 'pg_monitor', 'usage')`, user).Scan(&has); err != nil || !has {
-			if _, err := conn.Exec(ctx, monitorGrant(user)); err != nil {
-				fmt.Fprintf(cmd.ErrOrStderr(), "warning: doctor cannot see other users' sessions until a superuser runs\n  %s\n", monitorGrant(user))
-			}
-		}
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s has the grants for the kind %s in schema %s\n", user, kind, s.Schema)
 	return err
+}
+
+// lockMigrations takes the lock of a schema's migrations. Without it, Postgres fails a grant while another session
+// changes the same table or function.
+const lockMigrations = `select pg_advisory_xact_lock(hashtextextended('jetmesh.migrate.' || $1::text, 0))`
+
+const selectPrivileges = `
+select concat(nspacl,
+	(select string_agg(relacl::text, '' order by oid) from pg_class where relnamespace = n.oid),
+	(select string_agg(proacl::text, '' order by oid) from pg_proc where pronamespace = n.oid))
+from pg_namespace n where nspname = $1`
+
+// grant gives a user the grants of a kind, and reports whether the user lacked any.
+func grant(cmd *cobra.Command, conn *pgx.Conn, schema, kind, user string) (changed bool, err error) {
+	ctx := cmd.Context()
+	var before, after string
+	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+		// For a user who may read a table but does not own it, Postgres grants nothing and only warns.
+		var foreign string
+		err := tx.QueryRow(ctx, `select coalesce(min(relname::text), '') from pg_class c join pg_namespace n on n.oid = relnamespace
+			where nspname = $1 and relkind = 'r' and not (pg_has_role(relowner, 'usage') and pg_has_role(nspowner, 'usage'))`, schema).Scan(&foreign)
+		if err != nil {
+			return err
+		}
+		if foreign != "" {
+			return fmt.Errorf("this user does not own %s.%s and its schema: give the owner's --database-url, or a superuser's; "+
+				"if another user has run a migration, first run `reassign owned by THAT_USER to THE_OWNER`", schema, foreign)
+		}
+		if _, err := tx.Exec(ctx, lockMigrations, schema); err != nil {
+			return err
+		}
+		if err := tx.QueryRow(ctx, selectPrivileges, schema).Scan(&before); err != nil {
+			return err
+		}
+		for _, g := range pgrights.Grants(kind) {
+			if _, err := tx.Exec(ctx, g.SQL(schema, user)); err != nil {
+				return err
+			}
+		}
+		return tx.QueryRow(ctx, selectPrivileges, schema).Scan(&after)
+	})
+	if err != nil {
+		return false, fmt.Errorf("nothing was granted: %w", err)
+	}
+	monitors := func() (has bool) {
+		return conn.QueryRow(ctx, `select pg_has_role($1, 'pg_monitor', 'usage')`, user).Scan(&has) == nil && has
+	}
+	if !pgrights.NeedsMonitor(kind) || monitors() {
+		return before != after, nil
+	}
+	_, err = conn.Exec(ctx, monitorGrant(user))
+	if err != nil && !monitors() { // another process may have been faster
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: doctor cannot see other users' sessions until a superuser runs\n  %s\n", monitorGrant(user))
+	}
+	return before != after || err == nil, nil
 }

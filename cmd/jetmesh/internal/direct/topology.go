@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"slices"
@@ -28,7 +29,7 @@ func newTopology(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// streamFlags are the replicas and sizes of streams, which `topology apply` and `recover` share.
+// streamFlags are the replicas and sizes of streams, which `setup`, `topology apply` and `recover` share.
 type streamFlags struct {
 	t      mesh.Topology
 	hooks  mesh.WebhookStreams
@@ -82,7 +83,7 @@ With --change, existing streams get the replicas and sizes that are given. No me
   jetmesh topology apply --change --replicas 3
   jetmesh topology apply --change --size KV_mesh-failures=1073741824
 
-It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222.
+It needs the admin user of nats.conf, in JETMESH_NATS_URL or, beside the relay's URL, in JETMESH_ADMIN_NATS_URL.
 Relays and handlers only check that the streams exist.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -93,35 +94,9 @@ Relays and handlers only check that the streams exist.`,
 				return err
 			}
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				if !flags.queues && (flags.hooks.QueueBytes != 0 || flags.hooks.QueueDepth != 0) {
-					if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
-						return settings.NewUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
-					}
-				}
-				t, hooks, err := flags.resolve(ctx, m)
-				if err != nil {
-					return err
-				}
-				var states []mesh.StreamState
-				if !change {
-					states, err = m.ApplyStreams(ctx, t)
-				} else if states, err = m.ChangeStreams(ctx, t, sizes); errors.As(err, new(*mesh.FieldError)) {
-					return settings.NewUsageError(err)
-				}
-				if err == nil {
-					var optional []mesh.StreamState
-					optional, err = m.ApplyWebhookStreams(ctx, hooks)
-					states = append(states, optional...)
-				}
+				states, err := flags.apply(ctx, m, change, sizes)
 				for _, st := range states {
-					switch {
-					case st.Err != nil:
-						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s: %s\n", st.State, st.Stream, streamProblem(st.Err))
-					case st.Note != "":
-						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s: %s\n", st.State, st.Stream, st.Note)
-					default:
-						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s\n", st.State, st.Stream)
-					}
+					printStream(cmd.OutOrStdout(), st)
 				}
 				if !change && slices.ContainsFunc(states, func(st mesh.StreamState) bool { return st.State == mesh.StreamDiffers }) {
 					return fmt.Errorf("%w; --change alters replicas and sizes", streamsError(states, err))
@@ -135,6 +110,43 @@ Relays and handlers only check that the streams exist.`,
 	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
 	settings.CommandLineOnly(cmd, "change", "size")
 	return cmd
+}
+
+// apply creates the missing streams. With change, it also alters the existing ones.
+func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, sizes map[string]int64) (states []mesh.StreamState, err error) {
+	if !f.queues && (f.hooks.QueueBytes != 0 || f.hooks.QueueDepth != 0) {
+		if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
+			return nil, settings.NewUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
+		}
+	}
+	t, hooks, err := f.resolve(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	if change {
+		states, err = m.ChangeStreams(ctx, t, sizes)
+	} else {
+		states, err = m.ApplyStreams(ctx, t)
+	}
+	if change && errors.As(err, new(*mesh.FieldError)) {
+		return nil, settings.NewUsageError(err)
+	}
+	if err != nil {
+		return states, err
+	}
+	optional, err := m.ApplyWebhookStreams(ctx, hooks)
+	return append(states, optional...), err
+}
+
+func printStream(w io.Writer, st mesh.StreamState) {
+	switch {
+	case st.Err != nil:
+		fmt.Fprintf(w, "%-8s %s: %s\n", st.State, st.Stream, streamProblem(st.Err))
+	case st.Note != "":
+		fmt.Fprintf(w, "%-8s %s: %s\n", st.State, st.Stream, st.Note)
+	default:
+		fmt.Fprintf(w, "%-8s %s\n", st.State, st.Stream)
+	}
 }
 
 // divide sets the sizes in t and hooks to shares of total.

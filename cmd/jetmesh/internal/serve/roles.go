@@ -40,7 +40,7 @@ func (r *roleSet) register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&r.names, "roles", nil, "roles to run: relay, commands, saga, webhook, admin (default: relay, and commands unless their NATS user is the relay's or not in the URL)")
 	flags.StringVar(&r.commandsURL, "commands-nats-url", "", "NATS to use for the role commands, as the handler user (default: --nats-url)")
 	flags.StringVar(&r.webhookURL, "webhook-nats-url", "", "NATS to use for the role webhook, as the webhook user (default: --nats-url)")
-	flags.StringVar(&r.adminURL, "admin-nats-url", "", "NATS to use for the role admin, as the admin user (default: --nats-url)")
+	settings.RegisterAdminNATSURL(flags, &r.adminURL)
 	r.admin.Register(flags)
 	r.login.register(flags)
 	r.saga.register(flags)

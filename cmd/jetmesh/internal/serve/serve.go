@@ -48,8 +48,8 @@ The role admin serves the admin API, as the admin user of nats.conf: set --admin
 another user. Clients need a token: jetmesh token create.
 
 Missing streams and buckets are created, even after a server's disk is lost, if the NATS user may
-create them. The relay user of nats.conf may not: run jetmesh topology apply first. The schema must be migrated
-(jetmesh migrate up). Several processes may serve the same outbox: one relay is active, the others stand by.
+create them. The relay user of nats.conf may not: run jetmesh setup first, which also migrates the
+schema. Several processes may serve the same outbox: one relay is active, the others stand by.
 
 Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 		Args: settings.CheckArgs(cobra.NoArgs),

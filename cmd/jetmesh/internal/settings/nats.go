@@ -123,12 +123,17 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 	if s.NATSURL == "" {
 		return nil, nil, errNoNATS
 	}
-	opts, err := s.NATS.Options()
+	address, variable, login := s.NATSURL, VariableOf("nats-url"), s.NATS
+	if s.operatorURL != "" {
+		address, variable = s.operatorURL, VariableOf(AdminNATSURLFlag)
+		login.inbox = "" // it is the relay's
+	}
+	opts, err := login.Options()
 	if err != nil {
 		return nil, nil, err
 	}
 	var lastDialErr atomic.Pointer[error] // why the latest attempt failed to reach a server
-	nc, err = mesh.Connect(s.NATSURL, append(opts,
+	nc, err = mesh.Connect(address, append(opts,
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 			if !errors.Is(err, nats.ErrPermissionViolation) { // the mesh reports a permission violation at the call that fails
 				log.Warn().Err(err).Msg("NATS")
@@ -143,7 +148,7 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 		return nil, nil, NewUsageError(errors.New("the NATS URL cannot be parsed: it must look like nats://user:password@host:4222"))
 	}
 	if err != nil {
-		return nil, nil, explainConnectError(err)
+		return nil, nil, explainConnectError(err, variable)
 	}
 	return nc, func(ctx context.Context) error {
 		began := time.Now()
@@ -153,14 +158,14 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 				cause = *err
 			}
 			if isRefusal(cause) && time.Since(began) > loginRetryPeriod {
-				return explainConnectError(cause)
+				return explainConnectError(cause, variable)
 			}
 			if !waited {
 				log.Warn().AnErr("error", cause).Msg("NATS does not answer yet, waiting")
 			}
 			select {
 			case <-ctx.Done():
-				return gaveUpError(cause, ctx.Err())
+				return gaveUpError(cause, ctx.Err(), variable)
 			case <-time.After(100 * time.Millisecond):
 			}
 		}
@@ -169,14 +174,14 @@ func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 }
 
 // gaveUpError returns the error for a connection that was still not established when the context ended.
-func gaveUpError(cause, ctxErr error) error {
+func gaveUpError(cause, ctxErr error, variable string) error {
 	if isRefusal(cause) {
-		return explainConnectError(cause)
+		return explainConnectError(cause, variable)
 	}
 	if cause == nil {
 		cause = errors.New("no answer")
 	}
-	advice := "is it running there? Check host and port in JETMESH_NATS_URL"
+	advice := "is it running there? Check host and port in " + variable
 	if natsconn.AtConnectionLimit(cause) {
 		advice = natsconn.ConnectionLimitAdvice
 	}
@@ -200,13 +205,13 @@ func closedAfterHandshake(err error) bool {
 }
 
 // explainConnectError adds the setting to check to a connection error. The NATS client's errors contain no secrets.
-func explainConnectError(err error) error {
+func explainConnectError(err error, variable string) error {
 	var verify *tls.CertificateVerificationError
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, nats.ErrAuthorization):
-		return fmt.Errorf("connect to NATS: the server does not accept the user, its password or its NKEY (JETMESH_NATS_URL, --nats-nkey, --nats-creds): %w", err)
+		return fmt.Errorf("connect to NATS: the server does not accept the user, its password or its NKEY (%s, --nats-nkey, --nats-creds): %w", variable, err)
 	case natsconn.ExplainLongLogin(err) != nil:
 		return fmt.Errorf("connect to NATS: %w", natsconn.ExplainLongLogin(err))
 	case errors.As(err, &verify):

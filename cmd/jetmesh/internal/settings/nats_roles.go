@@ -53,6 +53,7 @@ func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	n := &own.NATS
 	if url != "" {
 		own.NATSURL = url
+		own.operatorURL = ""
 		n.nkey = ""
 		n.Creds = ""
 		n.inbox = ""

@@ -30,6 +30,8 @@ type Settings struct {
 	NATS        NATSSettings
 	Admin       adminFlags
 
+	operatorURL string // if set, it is the admin user's URL, and connections use it in place of NATSURL
+
 	Environ []string             // the environment's variables, as in [os.Environ]
 	Tune    func(*tuning.Values) // changes the relay's tuning; only benchmarks set it
 
@@ -62,6 +64,7 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 		s.Origins, err = src.apply(cmd)
 		errs = append(errs, err, s.NATS.check())
 		typed = asTyped(cmd, src)
+		s.operatorURL = s.adminInPlaceOfRelay(cmd, src)
 	}
 	fieldErr := (*mesh.FieldError)(nil)
 	if names, err := mesh.NewNames(s.Prefix); err == nil {
