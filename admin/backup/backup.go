@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/pg/pgoutage"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -37,6 +38,8 @@ type Backup struct {
 	dbFailing    atomic.Bool         // the last sync failed in Postgres, so Save skips its write
 	lost         atomic.Pointer[int] // the lost documents at the last sync; nil before the first
 	rekeyWarning sync.Once           // warns once about copies encrypted with another key
+
+	syncingPauses slowlock.Mutex
 }
 
 // New returns a Backup, or a [mesh.FieldError] if a setting is invalid. It starts no goroutine.
@@ -118,6 +121,7 @@ func (b *Backup) Run(ctx context.Context) error {
 			}
 		}
 	})
+	following.Go(func() { b.runPauses(ctx) })
 	for _, k := range kinds {
 		source := kv.Open(b.cfg.Mesh.JetStream(), k.bucket(b.cfg.Mesh.Names)).Source(k.prefix + ">")
 		source.HeadersOnly = true

@@ -11,6 +11,9 @@
 // There are two exceptions. If NATS was rolled back, a copy or tombstone that is later than the document wins. And token
 // revocations are written to Postgres first, so a token that is revoked there is also revoked in NATS.
 //
+// Operators' pauses of subscribers are copied too, but have their own methods, such as [Backup.RestorePauses]. They must
+// come back before the other streams do.
+//
 // A document that holds secrets is encrypted as a whole with AES-256-GCM. Only the fields that the admin API shows are
 // also stored in clear text.
 package backup

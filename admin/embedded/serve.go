@@ -106,8 +106,8 @@ func runWithConsole(ctx, held context.Context, svc *service.Service, a *admin.Ad
 	return parts.Wait()
 }
 
-// newAdmin builds the admin API, and creates the first token. In a new store it first restores the tokens,
-// rules and endpoints of the former one.
+// newAdmin builds the admin API, and creates the first token. In a new store it first restores the pauses,
+// tokens, rules and endpoints of the former one.
 func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restore bool) (*admin.Admin, error) {
 	cfg := s.cfg.admin(m)
 	if cfg.Gatherer == nil {
@@ -119,8 +119,9 @@ func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restor
 	}
 	if restore {
 		// The admin API's backup warns about whatever is still missing afterwards.
-		if err := a.Service.Backup.Restore(ctx, false, func(backup.Restored) {}); err != nil {
-			return nil, fmt.Errorf("embedded: restore tokens, rules and endpoints: %w", err)
+		documents := func() error { return a.Service.Backup.Restore(ctx, false, func(backup.Restored) {}) }
+		if _, err := a.Service.Backup.RestorePauses(ctx, s.cfg.Mesh.Topology, documents); err != nil {
+			return nil, fmt.Errorf("embedded: restore pauses, tokens, rules and endpoints: %w", err)
 		}
 	}
 	tokens, err := a.Service.Tokens.List(ctx) // includes revoked tokens, so a revocation is never undone

@@ -127,6 +127,7 @@ func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.Pa
 	if err != nil {
 		return handler.Out{}, err
 	}
+	s.Backup.SavePauses(ctx)
 	return handler.Out{Body: subview.Of(&state, s.Failures.Parked())}, nil
 }
 
@@ -136,6 +137,7 @@ func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.R
 	if err != nil {
 		return handler.Out{}, err
 	}
+	s.Backup.SavePauses(ctx)
 	return handler.Out{Body: subview.Of(&state, s.Failures.Parked())}, nil
 }
 

@@ -32,9 +32,12 @@ type doctorRunner struct {
 
 func newDoctorRunner(s *handler.Deps, examine func(context.Context, doctor.Config) doctor.Report) *doctorRunner {
 	lost := func(ctx context.Context, _ *pgxpool.Pool, _ *mesh.Mesh) (int, error) { return s.Backup.Lost(ctx) }
+	lostPauses := func(ctx context.Context, _ *pgxpool.Pool, _ *mesh.Mesh) ([]string, error) {
+		return s.Backup.Unpaused(ctx)
+	}
 	return &doctorRunner{
 		examine: examine,
-		cfg:     doctor.Config{Lost: lost, Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix(), Domain: natsconn.Of(s.Mesh.JetStream()).Domain()},
+		cfg:     doctor.Config{Lost: lost, LostPauses: lostPauses, Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix(), Domain: natsconn.Of(s.Mesh.JetStream()).Domain()},
 		wake:    make(chan struct{}, 1),
 		report:  client.DoctorReport{Findings: []client.DoctorFinding{}},
 	}

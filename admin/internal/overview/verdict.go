@@ -69,7 +69,7 @@ var oftenAlertedBy = map[string][]string{
 }
 
 // meshWide has the conditions that [IsOfOutbox] gives to an outbox, although all outboxes have them alike.
-var meshWide = []string{natsAway, eventsUnhandled, "check_admin_backup"}
+var meshWide = []string{natsAway, eventsUnhandled, "check_admin_backup", "check_admin_pauses"}
 
 func otherSources(condition string) []string {
 	for key, sources := range oftenAlertedBy {

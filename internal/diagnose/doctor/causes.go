@@ -113,7 +113,7 @@ func Outages(ctx context.Context, cfg Config) Report {
 
 // findsOutages reports whether [Outages] runs a check.
 func findsOutages(c check) bool {
-	return causeIndex(c.name) >= 0 || slices.Contains([]string{"admin.backup", "postgres.grants", "outbox.skipped", "outbox.tenant_header", "sagas", "subscription.programs", "subscription.change", "jobs.stalled"}, c.name)
+	return causeIndex(c.name) >= 0 || slices.Contains([]string{"admin.backup", "admin.pauses", "postgres.grants", "outbox.skipped", "outbox.tenant_header", "sagas", "subscription.programs", "subscription.change", "jobs.stalled"}, c.name)
 }
 
 // IsOfNATS reports whether a check is about NATS, which all outboxes share.

@@ -35,6 +35,8 @@ type Config struct {
 
 	// Lost counts the tokens, rules and endpoints that only the copy in Postgres still has. It may be nil.
 	Lost func(context.Context, *pgxpool.Pool, *mesh.Mesh) (int, error)
+	// LostPauses names the subscribers whose pause only that copy still has. It may be nil.
+	LostPauses func(context.Context, *pgxpool.Pool, *mesh.Mesh) ([]string, error)
 
 	Schema outbox.Schema // default "mesh"
 	Prefix string        // default "mesh"
@@ -142,7 +144,7 @@ func (e *examination) servers(ctx context.Context) []Finding {
 	both.Go(func() { postgres = e.postgres(ctx) })
 	both.Go(func() { nats = e.nats(ctx) })
 	both.Wait()
-	return slices.Concat(postgres, nats, e.run(ctx, checkLostDocuments))
+	return slices.Concat(postgres, nats, e.run(ctx, checkLostDocuments), e.run(ctx, checkLostPauses))
 }
 
 func (e *examination) close() {
@@ -180,7 +182,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 			return findings // the remaining checks need the schema's tables to be readable and current
 		}
 	}
-	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailedEvents, checkSkippedEvents, checkHeldEvents, checkWaitingConsumers, checkStalledEvents, checkScheduled, checkRecurring, checkTenantHeader, checkTable, checkSagas, checkFlows} {
+	for _, c := range []check{checkIndexes, checkInvalidIndexes, checkLease, checkBacklog, checkFailedEvents, checkSkippedEvents, checkHeldEvents, checkWaitingConsumers, checkStalledEvents, checkScheduled, checkRecurring, checkTenantHeader, checkTable, checkSagas, checkFlows} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings

@@ -61,6 +61,8 @@ var descriptions = []struct {
 			"The outbox's tables do not match this program. Run `jetmesh migrate up`; services can keep writing meanwhile. If the schema is too new, [use a newer program](docs/operating/upgrade.md#going-back). If somebody renamed the schema, rename it back."},
 		{"schema.indexes", "",
 			"An index of the outbox is missing or unusable. Run `jetmesh migrate up`; services can keep writing meanwhile."},
+		{"schema.invalid_indexes", "docs/operating/sizing.md#reindexing",
+			"An interrupted `reindex concurrently` has left invalid indexes. They take space, and may slow every write."},
 	}},
 	{"NATS", []description{
 		{"nats.connection", "docs/operating/runbook.md#nats-is-down",
@@ -87,6 +89,8 @@ var descriptions = []struct {
 			"A stream refuses all writes, as it does after the disk was full."},
 		{"admin.backup", "docs/operating/runbook.md#a-lost-nats-store",
 			"NATS has lost tokens, notification rules or webhook endpoints that the backup in Postgres still has."},
+		{"admin.pauses", "docs/operating/runbook.md#a-lost-nats-store",
+			"NATS has lost the pauses of subscribers, so these subscribers run again."},
 	}},
 	{"Outboxes and relays", []description{
 		{"relay.lease", "docs/operating/runbook.md#no-active-relay",

@@ -35,8 +35,14 @@ func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (mesht
 		return meshtype.SubscriptionState{}, err
 	}
 	s, err := reg.setPause(ctx, name, time.Time{}, "")
-	if err != nil || s.Kind != meshtype.KindOwner {
+	if err != nil {
 		return s, err
+	}
+	if err := reg.notePauseDecision(ctx, name); err != nil {
+		reg.bus.Log.Debug().Err(err).Msg("cannot note the resume; the alert of a lost pause would stay")
+	}
+	if s.Kind != meshtype.KindOwner {
+		return s, nil
 	}
 	store := subscribers.In(reg.Checkpoints.Bucket, reg.bus.JS, reg.bus.Names)
 	waiting, err := store.AwaitingEmptying(ctx, s.Consumers...)

@@ -45,6 +45,7 @@ const (
 	ClaimsComplete  = "claims.whole"    // every durable's claims are stored; missing after the bucket is lost
 	ChangeJournal   = "change.journal"  // the operator's change of subscriptions that is under way
 	ChangeLock      = "change.lock"     // the operator's process that makes it
+	PauseDecisions  = "pauses.decided"  // when operators last resumed subscriptions, or restored their pauses
 	QueueShards     = "queues.shards"   // the processes that deliver the webhook queues
 	HubMaxPayload   = "hub.max_payload" // for processes behind a leaf node
 	SubscriberIndex = string(Topics) + "index"

@@ -556,7 +556,7 @@
   note: "Postgres did not answer for 10 s, or the process was paused."
 - lines:
     - "this folder lacks the latest NATS store; starting without its failure records, dead letters and pauses"
-  note: "Give all instances the same persistent folder."
+  note: "Give all instances the same persistent folder. Pauses come back from their copy in Postgres."
 - lines:
     - "the NATS store in this folder is not the store of this database; starting with an empty one"
   note: "Give each database its own folder."

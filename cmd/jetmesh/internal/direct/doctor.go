@@ -83,6 +83,13 @@ func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
 		}
 		return copies.Lost(ctx)
 	}
+	cfg.LostPauses = func(ctx context.Context, db *pgxpool.Pool, m *mesh.Mesh) ([]string, error) {
+		copies, err := backup.New(backup.Config{DB: db, Schema: cfg.Schema, Mesh: m, Logger: zerolog.Nop()})
+		if err != nil {
+			return nil, err
+		}
+		return copies.Unpaused(ctx)
+	}
 	if s.NATSURL != "" {
 		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.ConnectNATS(ctx, zerolog.Nop()) }
 	}

@@ -70,7 +70,7 @@ what it found, asks, and then does what is needed:
   - It names those who get such an event twice when a handler writes it again.
   - It lists the new events that a subscriber has not handled, because a lost one had their key.
   - It tells the database's flows of the undos that they had sent, and have forgotten.
-  - It creates lost streams, and restores tokens, notification rules and webhook endpoints.
+  - It creates lost streams, and restores pauses, tokens, notification rules and webhook endpoints.
 
 It is safe to repeat, and does nothing on a healthy mesh.
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/recovery"
@@ -33,6 +34,9 @@ func (c *recoverCall) printPlan(w io.Writer) {
 	}
 	if n := c.result.Store.Entries; n > 0 {
 		say(w, "NATS lacks %s, which will be restored from this database.", quantity.GroupedPhrase(n, "token, rule or endpoint", "tokens, rules and endpoints"))
+	}
+	if pauses := c.result.Store.LostPauses; len(pauses) > 0 {
+		say(w, "NATS has lost %s, which will be restored first: %s.", quantity.Grouped(len(pauses), "pause"), listOfPauses(pauses))
 	}
 	if c.report.Needed() {
 		c.printPlannedResends(w)
@@ -107,6 +111,14 @@ func listOf(names []string) string {
 	return strings.Join(names, ", ")
 }
 
+func listOfPauses(pauses []backup.Pause) string {
+	var texts []string
+	for _, p := range pauses {
+		texts = append(texts, p.Subscriber+" until "+operate.Time(p.Until))
+	}
+	return listOf(texts)
+}
+
 func nameOf(s recovery.Subscriber) string {
 	if s.Subscription == s.Consumer {
 		return s.Subscription
@@ -149,9 +161,12 @@ func (c *recoverCall) printResult(w io.Writer) {
 	if n := r.Store.Restored; n > 0 {
 		say(w, "Restored %s.", quantity.GroupedPhrase(n, "token, rule or endpoint", "tokens, rules and endpoints"))
 	}
+	if pauses := r.Store.RestoredPauses; len(pauses) > 0 {
+		say(w, "Paused again: %s.", listOfPauses(pauses))
+	}
 	c.printFindings(w)
 	c.printNextSteps(w)
-	changed := r.Adopted || len(r.CreatedStreams)+r.Store.Restored+len(r.Subscribers) > 0
+	changed := r.Adopted || len(r.CreatedStreams)+r.Store.Restored+len(r.Store.RestoredPauses)+len(r.Subscribers) > 0
 	switch {
 	case r.Complete && changed:
 		say(w, "The repair is complete.")

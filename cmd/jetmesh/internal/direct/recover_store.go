@@ -41,6 +41,9 @@ type storeState struct {
 	Restored       int          `json:"restored,omitempty"`    // entries that the repair has brought back, also without their secrets
 	NotRestored    []string     `json:"notRestored,omitempty"` // a sentence for each entry that a repair leaves missing or without its secrets
 	OwedReplays    []owedReplay `json:"owedReplays,omitempty"`
+
+	LostPauses     []backup.Pause `json:"lostPauses,omitempty"`
+	RestoredPauses []backup.Pause `json:"restoredPauses,omitempty"`
 }
 
 // An owedReplay is a period in which a webhook endpoint may have lost waiting events.
@@ -52,8 +55,10 @@ type owedReplay struct {
 	Unsent   string    `json:"unsent,omitempty"` // if set, the replay was made, and Command only ends its alarm
 }
 
-// needsRepair reports whether streams or entries are missing.
-func (st storeState) needsRepair() bool { return len(st.MissingStreams) > 0 || st.Entries > 0 }
+// needsRepair reports whether streams, entries or pauses are missing.
+func (st storeState) needsRepair() bool {
+	return len(st.MissingStreams)+st.Entries+len(st.LostPauses) > 0
+}
 
 // inspect changes nothing, and needs no stream. A replay is owed only once its endpoint is restored.
 func (r *storeRecovery) inspect(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (st storeState, err error) {
@@ -65,6 +70,9 @@ func (r *storeRecovery) inspect(ctx context.Context, cmd *cobra.Command, s *sett
 		return st, err
 	}
 	if st.MissingStreams, err = missingStreams(ctx, op.Mesh); err != nil {
+		return st, err
+	}
+	if st.LostPauses, err = copies.LostPauses(ctx); err != nil {
 		return st, err
 	}
 	err = copies.Preview(ctx, r.entries.partial, func(lost backup.Restored) {
@@ -135,8 +143,8 @@ func lacksSecrets(kind *backup.Kind, id, name string) string {
 	return fmt.Sprintf("The %s is restored without its secrets, and disabled: run %s.", entryName(kind, id, name), remedy)
 }
 
-// repair creates the missing streams, restores the entries, and returns what is left. It prints only warnings, on
-// stderr. It is safe to interrupt and repeat. cmd needs the flag of [withReason].
+// repair restores the pauses, creates the missing streams, restores the entries, and returns what is left. It prints only
+// warnings, on stderr. It is safe to interrupt and repeat. cmd needs the flag of [withReason].
 func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (storeState, error) {
 	st, err := r.inspect(ctx, cmd, s, op)
 	if err != nil || !st.needsRepair() {
@@ -147,22 +155,29 @@ func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *setti
 	if err != nil {
 		return st, err
 	}
-	if err := createStreams(ctx, cmd, m, t); err != nil {
-		return st, err
-	}
-	if err := createWebhookStreams(ctx, m, hooks); err != nil {
+	copies, err := r.entries.open(cmd, s, op)
+	if err != nil {
 		return st, err
 	}
 	restored := 0
-	err = r.entries.restore(ctx, cmd, s, op, hooks, func(entry backup.Restored) {
-		if entry.Err == nil {
-			restored++
+	pauses, err := copies.RestorePauses(ctx, t, func() error {
+		if err := createStreams(ctx, cmd, m, t); err != nil {
+			return err
 		}
+		if err := createWebhookStreams(ctx, m, hooks); err != nil {
+			return err
+		}
+		return r.entries.restore(ctx, cmd, s, op, hooks, func(entry backup.Restored) {
+			if entry.Err == nil {
+				restored++
+			}
+		})
 	})
 	if err == nil {
 		st, err = r.inspect(ctx, cmd, s, op)
 	}
 	st.Restored = restored
+	st.RestoredPauses = pauses
 	return st, err
 }
 

@@ -196,5 +196,6 @@ func (c *setupCall) hasLostStore(ctx context.Context, m *mesh.Mesh) bool {
 		return false
 	}
 	documents, _ := copies.Lost(ctx)
-	return documents > 0
+	pauses, _ := copies.LostPauses(ctx)
+	return documents+len(pauses) > 0
 }

@@ -55,6 +55,20 @@ func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *setti
 	return restoreQueues(ctx, op.Mesh, hooks)
 }
 
+// restoreWithPauses is restore for a command that does not know the streams' sizes, and so must not create the pauses'
+// bucket.
+func (f *restoreFlags) restoreWithPauses(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, report func(backup.Restored)) ([]backup.Pause, error) {
+	entries := func() error { return f.restore(ctx, cmd, s, op, mesh.WebhookStreams{}, report) }
+	copies, err := f.open(cmd, s, op)
+	if err != nil {
+		return nil, err
+	}
+	if missing, err := missingStreams(ctx, op.Mesh); err != nil || len(missing) > 0 {
+		return nil, entries()
+	}
+	return copies.RestorePauses(ctx, mesh.Topology{}, entries)
+}
+
 func newTopologyRestore(s *settings.Settings) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
@@ -64,6 +78,7 @@ func newTopologyRestore(s *settings.Settings) *cobra.Command {
 
 The admin server keeps a copy of them in its database. Entries that are current or were deleted in NATS are left alone, so the
 command can be repeated. A token that was revoked comes back revoked, an endpoint that was disabled stays so.
+Subscribers that have lost their pause are paused again.
 If NATS was restored from a backup, the command repeats the changes and deletions since that backup.
 Webhooks that were waiting are lost with the store: it prints the commands that send them again.
 
@@ -98,7 +113,11 @@ admin server's --backup-key, which has encrypted the secrets.`,
 						fmt.Fprintf(cmd.OutOrStdout(), "restored %s\n", what)
 					}
 				}
-				err := flags.restore(ctx, cmd, s, op, mesh.WebhookStreams{}, report)
+				pauses, err := flags.restoreWithPauses(ctx, cmd, s, op, report)
+				for _, p := range pauses {
+					all++
+					fmt.Fprintf(cmd.OutOrStdout(), "restored %-8s %s (until %s)\n", "pause", p.Subscriber, operate.Time(p.Until))
+				}
 				if err == nil {
 					err = printReplayCommands(ctx, cmd.OutOrStdout(), m, restored)
 				}
