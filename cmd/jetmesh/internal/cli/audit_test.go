@@ -42,7 +42,7 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 	}
 	others := []string{
 		"subs ls", "subs show", "topics ls", "doctor", "support", "token ls", "topology permissions", "topology server", // change nothing
-		"topology apply", "topology copy", "migrate", "dev", "serve", "bench", "config", "version", // change no event or subscription
+		"setup", "topology apply", "topology copy", "migrate", "dev", "serve", "bench", "config", "version", // change no event or subscription
 		"subs pause", "subs resume", "outbox retire", // call the admin API
 		"outbox detach", // works on a clone, which has no mesh yet
 		"recover",       // is audited; its own tests have the losses that it needs
