@@ -111,16 +111,16 @@ func (b *Backup) diffPauses(ctx context.Context, copies map[string]*row) (d paus
 	return d, nil
 }
 
-func (b *Backup) syncPauses(ctx context.Context) error {
+func (b *Backup) syncPauses(ctx context.Context) (lost []registry.Pause, err error) {
 	b.syncingPauses.Lock() // or a slow sync could copy a pause that a later one has seen end
 	defer b.syncingPauses.Unlock()
 	copies, err := b.pauseCopies(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	d, err := b.diffPauses(ctx, copies)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, r := range d.stale {
 		err = errors.Join(err, b.upsert(ctx, r))
@@ -133,7 +133,7 @@ func (b *Backup) syncPauses(ctx context.Context) error {
 	for _, r := range d.rolledBack { // they must stay lost when the stream reuses their revisions
 		err = errors.Join(err, b.exec(ctx, `update {{schema}}.admin_backup set revision = 0`+unchanged, r.bucket, r.key, r.savedAt))
 	}
-	return err
+	return d.lost, err
 }
 
 // SavePauses brings the copies of all pauses up to date. Call it in the request that paused or resumed a subscriber. It
@@ -145,18 +145,30 @@ func (b *Backup) SavePauses(ctx context.Context) {
 	b.syncPausesWithin(ctx, saveTimeout)
 }
 
+// runPauses also logs a loss, because the rules that would send its alert may be lost too.
 func (b *Backup) runPauses(ctx context.Context) {
+	var logged []Pause
 	for range retry.NowAndEvery(ctx, pauseInterval) {
-		b.syncPausesWithin(ctx, pauseInterval)
+		stored, ok := b.syncPausesWithin(ctx, pauseInterval)
+		if !ok {
+			continue
+		}
+		lost := pausesOf(stored)
+		if len(lost) > len(logged) {
+			b.cfg.Logger.Warn().Strs("subscribers", subscribersOf(lost)).Msg("NATS has lost the pauses of subscribers: run jetmesh recover")
+		}
+		logged = lost
 	}
 }
 
-func (b *Backup) syncPausesWithin(ctx context.Context, timeout time.Duration) {
+func (b *Backup) syncPausesWithin(ctx context.Context, timeout time.Duration) (lost []registry.Pause, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := b.syncPauses(ctx); err != nil {
+	lost, err := b.syncPauses(ctx)
+	if err != nil {
 		b.cfg.Logger.Debug().Err(err).Msg("cannot copy the pauses to Postgres; retrying later")
 	}
+	return lost, err == nil
 }
 
 func (b *Backup) lostPauses(ctx context.Context) ([]registry.Pause, error) {
@@ -180,10 +192,14 @@ func (b *Backup) LostPauses(ctx context.Context) ([]Pause, error) {
 // Unpaused names the subscribers of [Backup.LostPauses].
 func (b *Backup) Unpaused(ctx context.Context) (subscribers []string, err error) {
 	lost, err := b.LostPauses(ctx)
-	for _, p := range lost {
-		subscribers = append(subscribers, p.Subscriber)
+	return subscribersOf(lost), err
+}
+
+func subscribersOf(pauses []Pause) (names []string) {
+	for _, p := range pauses {
+		names = append(names, p.Subscriber)
 	}
-	return subscribers, err
+	return names
 }
 
 // pausesOf names each subscriber once. A webhook endpoint that is moving to a queue has two pauses.
@@ -219,7 +235,8 @@ func (b *Backup) RestorePauses(ctx context.Context, t mesh.Topology, rest func()
 				return fmt.Errorf("backup: restore the pause of %s: %w", p.Subscription, err)
 			}
 		}
-		return b.syncPauses(ctx)
+		_, err := b.syncPauses(ctx)
+		return err
 	}
 	if err := set(); err != nil {
 		return nil, err

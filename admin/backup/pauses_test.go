@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
 	"jetmesh/internal/devserver/natsd"
@@ -19,6 +20,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -201,11 +203,17 @@ func TestPauseIsLostWhenTheStoreIsSetBack(t *testing.T) {
 	f.expectLost(b, "mail")
 }
 
-func TestRunCopiesPausesThatBypassTheAPI(t *testing.T) {
+func TestRunCopiesPausesAndLogsTheirLoss(t *testing.T) {
 	t.Parallel()
 	f := newPausedMesh(t)
 	f.place("mail")
 	f.pause("mail")
-	f.Run("backup", f.backup().Run)
+	stop := f.Run("backup", f.backup().Run)
 	meshtest.Await(t, "the pause's copy", func() bool { return f.copies() == 1 })
+	stop()
+
+	f.loseStore()
+	var log logtest.Log
+	f.Run("backup", f.backup(func(cfg *backup.Config) { cfg.Logger = zerolog.New(&log) }).Run)
+	meshtest.Await(t, "the warning", func() bool { return log.Has("NATS has lost the pauses", `["mail"]`) })
 }

@@ -527,6 +527,7 @@
   note: "Add one of the person's `groups` to `--admin-groups`. If that field is empty, check `--admin-oidc-groups-claim` and the scopes."
 - lines:
     - "NATS has lost tokens, rules or webhook endpoints: run jetmesh topology restore"
+    - "NATS has lost the pauses of subscribers: run jetmesh recover"
   note: "See [A lost NATS store](docs/operating/runbook.md#a-lost-nats-store)."
 - lines:
     - "repeated a change of a token, rule or webhook endpoint that NATS lacked"

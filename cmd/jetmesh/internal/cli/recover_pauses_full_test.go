@@ -5,10 +5,13 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin/backup"
 	"jetmesh/internal/testkit/meshtest"
@@ -102,7 +105,11 @@ func TestLostPausesAreNamedIfTheStreamsWereMadeOtherwise(t *testing.T) {
 			const alert = "NATS has lost 2 pauses, so nothing stops mail, sms"
 			m.await(alert, "doctor")
 			m.await(alert, "overview")
-			m.await("check_admin.pauses", "overview -o json")
+			metrics := prometheus.NewRegistry()
+			metrics.MustRegister(m.admin.Collector())
+			meshtest.Await(t, "the condition that Prometheus alerts on", func() bool {
+				return strings.Contains(fmt.Sprint(must(metrics.Gather())(t)), "check_admin_pauses")
+			})
 
 			m.expect(exitOK, "", "", "subs resume sms")
 			m.await("NATS has lost 1 pause, so nothing stops mail", "doctor")
