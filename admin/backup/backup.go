@@ -40,6 +40,7 @@ type Backup struct {
 	rekeyWarning sync.Once           // warns once about copies encrypted with another key
 
 	syncingPauses slowlock.Mutex
+	syncedPauses  atomic.Pointer[string] // the digest of the pauses at the last sync; nil unless that succeeded
 }
 
 // New returns a Backup, or a [mesh.FieldError] if a setting is invalid. It starts no goroutine.

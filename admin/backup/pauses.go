@@ -35,6 +35,7 @@ type pauseDifference struct {
 	ended      []*row           // the copies of pauses that have expired, or were ended
 	lost       []registry.Pause // by kind and name
 	rolledBack []*row           // the copies that have a later revision than their stream
+	digest     string           // of the listing
 }
 
 func (b *Backup) registry() *registry.Registry { return meshaccess.Engine(b.cfg.Mesh).Registry }
@@ -76,6 +77,17 @@ func (b *Backup) listPauses(ctx context.Context) (l pauseListing, err error) {
 	return l, err
 }
 
+// digest changes with the pauses and the store, but not with the checkpoints' revisions.
+func (l pauseListing) digest() string {
+	var parts []string
+	for _, p := range l.inForce {
+		document, _ := json.Marshal(p) // its time was read from JSON
+		parts = append(parts, string(document))
+	}
+	slices.Sort(parts)
+	return fmt.Sprint(l.streamID, parts, l.decided)
+}
+
 // diffPauses compares the pauses in NATS with copies that were read before.
 func (b *Backup) diffPauses(ctx context.Context, copies map[string]*row) (d pauseDifference, err error) {
 	now := b.cfg.Mesh.Now()
@@ -83,6 +95,7 @@ func (b *Backup) diffPauses(ctx context.Context, copies map[string]*row) (d paus
 	if err != nil {
 		return d, err
 	}
+	d.digest = l.digest()
 	for _, p := range l.inForce {
 		document, _ := json.Marshal(p) // its time was read from JSON
 		key := pause.prefix + p.Kind + "." + p.Subscription
@@ -114,6 +127,7 @@ func (b *Backup) diffPauses(ctx context.Context, copies map[string]*row) (d paus
 func (b *Backup) syncPauses(ctx context.Context) (lost []registry.Pause, err error) {
 	b.syncingPauses.Lock() // or a slow sync could copy a pause that a later one has seen end
 	defer b.syncingPauses.Unlock()
+	b.syncedPauses.Store(nil)
 	copies, err := b.pauseCopies(ctx)
 	if err != nil {
 		return nil, err
@@ -133,7 +147,22 @@ func (b *Backup) syncPauses(ctx context.Context) (lost []registry.Pause, err err
 	for _, r := range d.rolledBack { // they must stay lost when the stream reuses their revisions
 		err = errors.Join(err, b.exec(ctx, `update {{schema}}.admin_backup set revision = 0`+unchanged, r.bucket, r.key, r.savedAt))
 	}
+	if err == nil {
+		b.syncedPauses.Store(&d.digest)
+	}
 	return d.lost, err
+}
+
+// pausesAreSynced asks only NATS, so that an idle admin server leaves Postgres alone.
+func (b *Backup) pausesAreSynced(ctx context.Context) bool {
+	synced := b.syncedPauses.Load()
+	if synced == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, pauseInterval)
+	defer cancel()
+	l, err := b.listPauses(ctx)
+	return err == nil && l.digest() == *synced
 }
 
 // SavePauses brings the copies of all pauses up to date. Call it in the request that paused or resumed a subscriber. It
@@ -148,7 +177,12 @@ func (b *Backup) SavePauses(ctx context.Context) {
 // runPauses also logs a loss, because the rules that would send its alert may be lost too.
 func (b *Backup) runPauses(ctx context.Context) {
 	var logged []Pause
+	var compared time.Time
 	for range retry.NowAndEvery(ctx, pauseInterval) {
+		if time.Since(compared) < compareInterval && b.pausesAreSynced(ctx) {
+			continue
+		}
+		compared = time.Now()
 		stored, ok := b.syncPausesWithin(ctx, pauseInterval)
 		if !ok {
 			continue

@@ -210,10 +210,13 @@ func TestRunCopiesPausesAndLogsTheirLoss(t *testing.T) {
 	f.pause("mail")
 	stop := f.Run("backup", f.backup().Run)
 	meshtest.Await(t, "the pause's copy", func() bool { return f.copies() == 1 })
+	f.place("sms")
+	f.pause("sms")
+	meshtest.Await(t, "the copy of a later pause", func() bool { return f.copies() == 2 })
 	stop()
 
 	f.loseStore()
 	var log logtest.Log
 	f.Run("backup", f.backup(func(cfg *backup.Config) { cfg.Logger = zerolog.New(&log) }).Run)
-	meshtest.Await(t, "the warning", func() bool { return log.Has("NATS has lost the pauses", `["mail"]`) })
+	meshtest.Await(t, "the warning", func() bool { return log.Has("NATS has lost the pauses", `["mail","sms"]`) })
 }
