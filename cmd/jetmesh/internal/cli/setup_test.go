@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -178,4 +179,21 @@ func TestOperatorsUseTheAdminURLInPlaceOfTheRelays(t *testing.T) {
 	e.expect(exitFailure, "token ls", "does not accept the user", "JETMESH_ADMIN_NATS_URL")
 	setVariable(t, "JETMESH_NATS_URL", e.roles.URL(mesh.RoleAdmin))
 	e.expect(exitOK, "token ls", "ann")
+}
+
+func TestSetupAtOnceOnACluster(t *testing.T) {
+	t.Parallel()
+	e := newEmptyServers(t)
+	setVariable(t, "JETMESH_ADMIN_NATS_URL", natstest.Cluster(t).URL())
+	setup := "setup --replicas 3 --total-bytes 268435456"
+	var all sync.WaitGroup
+	for range 3 {
+		all.Go(func() {
+			if code, out, errs := runCommand(t, strings.Fields(setup)...); code != exitOK {
+				t.Errorf("exit code %d: %s%s", code, out, errs)
+			}
+		})
+	}
+	all.Wait()
+	e.expect(exitOK, setup, "Streams: 0 created, 14 unchanged")
 }
