@@ -527,6 +527,7 @@
   note: "Add one of the person's `groups` to `--admin-groups`. If that field is empty, check `--admin-oidc-groups-claim` and the scopes."
 - lines:
     - "NATS has lost tokens, rules or webhook endpoints: run jetmesh topology restore"
+    - "NATS has lost the pauses of subscribers: run jetmesh recover"
   note: "See [A lost NATS store](docs/operating/runbook.md#a-lost-nats-store)."
 - lines:
     - "repeated a change of a token, rule or webhook endpoint that NATS lacked"
@@ -556,7 +557,7 @@
   note: "Postgres did not answer for 10 s, or the process was paused."
 - lines:
     - "this folder lacks the latest NATS store; starting without its failure records, dead letters and pauses"
-  note: "Give all instances the same persistent folder."
+  note: "Give all instances the same persistent folder. Pauses come back from their copy in Postgres."
 - lines:
     - "the NATS store in this folder is not the store of this database; starting with an empty one"
   note: "Give each database its own folder."
