@@ -63,7 +63,7 @@ func ShipOrFail(box outbox.Client[pgx.Tx], ship func(context.Context, pgx.Tx, me
 			if _, err := tx.Exec(ctx, `update orders set status = 'failed' where id = $1`, d.AggregateID); err != nil {
 				return err
 			}
-			_, err = box.Publish(ctx, tx, OrderFailed.New(d.AggregateID, cause.Error()))
+			_, err = box.Publish(ctx, tx, OrderFailed.New(d.AggregateID, "it could not be shipped"))
 			return err
 		})
 }

@@ -33,7 +33,7 @@ func TestOrderThatCannotBeShippedFails(t *testing.T) {
 	s.Settle()
 	const statuses = `select string_agg(status, ' ' order by id) from orders`
 	s.want(statuses, "failed cancelled")
-	if got := told.Load(); got != "O-1: no such address" {
+	if got := told.Load(); got != "O-1: it could not be shipped" {
 		t.Errorf("the customer was told %v", got)
 	}
 	failed := s.RequireEvent(outbox.Filter{Status: outbox.StatusFailed})

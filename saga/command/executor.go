@@ -245,7 +245,7 @@ func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) err
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
-		if !bus.Unreachable(err) {
+		if !bus.Unreachable(err) && !meshaccess.Engine(x.m).Bus.AwaitsStreams(err) {
 			return err
 		}
 		if b.Pause >= time.Second {

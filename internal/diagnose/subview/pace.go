@@ -72,6 +72,9 @@ func Estimate(sub *client.Subscription, fall *float64) {
 	if pace == nil {
 		return
 	}
+	if sub.Health != nil && sub.Health.Waiting <= pace.Busy { // a process whose slots are full cannot know that
+		pace.ConnectionHolders = ""
+	}
 	pace.Trend = ""
 	pace.CatchUpSeconds = 0
 	backlog := Backlog(sub.States) - (pace.Postponed - pace.PostponedAfterFailure) - pace.BehindPostponed

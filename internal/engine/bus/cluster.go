@@ -47,6 +47,13 @@ const (
 	codeNotReady        = 10163 // "expected last sequence per subject temporarily unavailable"
 )
 
+// AwaitsStreams reports whether a process should wait after err at its start. Only an operator can bring back the streams
+// of a lost store, and a process that exits meanwhile takes its application down.
+func (b *Bus) AwaitsStreams(err error) bool {
+	topology, ok := errors.AsType[*meshtype.TopologyError](err)
+	return b.Defaults.AwaitStreams && ok && topology.Missing
+}
+
 // Unreachable reports whether the server is down or electing a leader, as opposed to refusing the request.
 func Unreachable(err error) bool {
 	if errors.Is(err, ErrNoLeader) {

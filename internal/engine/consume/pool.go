@@ -204,7 +204,7 @@ func (pool *Pool) retryUntilDone(ctx context.Context, what string, do func() err
 func (pool *Pool) retryUnreachable(ctx context.Context, what string, do func() error) (refused error) {
 	pool.retryUntilDone(ctx, what, func() error {
 		err := do()
-		if bus.Unreachable(err) {
+		if bus.Unreachable(err) || pool.bus.AwaitsStreams(err) {
 			return err
 		}
 		refused = err

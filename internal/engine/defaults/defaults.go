@@ -32,6 +32,7 @@ type Values struct {
 	AwaitRepair    bool // ordered subscribers and flows wait after their database has lost work
 	ExhaustClashes bool // an event is exhausted, not dropped, if a lost event has had its key
 	AlertEarly     bool // two minutes of failures without a success need a person
+	AwaitStreams   bool // a process that starts while streams are missing waits for them
 	RestartRetries bool // a handler's postponement restarts RetryFor and the attempts
 }
 
@@ -61,6 +62,7 @@ func of08() Values {
 	v.ExhaustClashes = true
 	v.AlertEarly = true
 	v.RestartRetries = true
+	v.AwaitStreams = true
 	return v
 }
 

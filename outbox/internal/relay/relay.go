@@ -199,7 +199,7 @@ func (r *Relay) validate(ctx context.Context) error {
 	}
 	r.recurrer.SchemaValid.Store(true)
 	err = r.m.EnsureTopology(ctx)
-	if bus.Unreachable(err) { // a stream whose creation timed out may also be reported as missing
+	if bus.Unreachable(err) || meshaccess.Engine(r.m).Bus.AwaitsStreams(err) { // a stream whose creation timed out may also be reported as missing
 		return err
 	}
 	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.streamsExisted && differs.Missing) {

@@ -135,10 +135,11 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 			}
 			line := fmt.Sprintf("%s %s %s", c.nounOf(k, answer.Value), operate.Printable(name), operate.Printable(text))
 			_, err = fmt.Fprintln(c.out, operate.Wrap(line, 2, operate.Width(c.out)))
-			if a.warn != nil && a.warn(answer.Value) != "" {
-				for line := range strings.SplitSeq(a.warn(answer.Value), "\n") {
-					c.printHint("%s", operate.Printable(line))
-				}
+			if a.warn == nil {
+				return err
+			}
+			for line := range strings.Lines(a.warn(answer.Value)) {
+				c.printHint("%s", operate.Printable(strings.TrimSuffix(line, "\n")))
 			}
 			return err
 		})
