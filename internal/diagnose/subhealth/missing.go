@@ -32,10 +32,11 @@ func withMissingHandlers(c Condition, missing []roster.MissingHandler, failed in
 			c.MissingTypes = append(c.MissingTypes, m.Type)
 		}
 	}
-	evidence := fmt.Sprintf("has had no handler for %s for %s", strings.Join(c.MissingTypes, ", "), minutes(now.Sub(missing[0].Since)))
+	types := strings.Join(c.MissingTypes, ", ")
+	evidence := fmt.Sprintf("has had no handler for %s for %s", types, minutes(now.Sub(missing[0].Since)))
 	switch {
 	case failed > 0:
-		evidence += ", and " + c.Evidence
+		evidence = c.Evidence + "; no process has a handler for some: " + types
 	case c.State == Blocked:
 		evidence += "; later events of the same aggregate wait"
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/testkit/flowshop"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -136,4 +137,56 @@ func TestButtonsOfRecordsReachAnotherOutbox(t *testing.T) {
 	b.press("Undo: replay")
 	b.confirm("Replay")
 	billing.env.AwaitStatus(ids[3], outbox.StatusDispatched)
+}
+
+func TestButtonsOfSchedulesFlowsAndSagasReachAnotherOutbox(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	first, second := receipt(1, 0), receipt(2, 0)
+	first.NotBefore = time.Now().Add(50 * time.Hour)
+	second.NotBefore = first.NotBefore
+	scheduled := billing.env.Write(first, second)
+	flows := flowshop.Open(t, billing.env)
+	dead, waiting, flagged := flows.Dead("O-1"), flows.Waiting("O-2"), flows.Flagged("O-3")
+	sagas := billing.env.Shop()
+	sagas.Sell(t.Context(), "place-order")
+	sagas.Pass(t.Context())
+	var saga string
+	if err := billing.env.Pool.QueryRow(t.Context(), `select id::text from mesh.saga`).Scan(&saga); err != nil {
+		t.Fatal(err)
+	}
+
+	b := newTab(t, shop.base, desk)
+	b.openWithSwitch("/events/" + scheduled[0].Row.ID)
+	b.press("Reschedule…")
+	b.sees("Due (UTC)")
+	eval[bool](b, `(due.value = '2199-01-02T03:04:05', due.dispatchEvent(new Event('input')))`)
+	b.confirm("Reschedule")
+	b.sees("2199-01-02 03:04:05 UTC")
+	b.press("Cancel event…")
+	b.confirmWithReason("the cart was paid", "Delete event")
+	b.sees("This event is not scheduled")
+	b.open("/events/" + scheduled[1].Row.ID)
+	b.press("Send now…")
+	b.confirm("Send now")
+	b.sees("No scheduled events")
+
+	b.open("/flows/" + flagged + "?outbox=billing")
+	b.press("Resolve…")
+	b.confirmWithReason("checked the books", "Resolve flow")
+	b.gone("Flagged:")
+	flows.Mend()
+	b.open("/flows/" + dead + "?outbox=billing")
+	b.press("Retry")
+	b.confirm("Retry")
+	b.sees("stock.reserve was undone")
+	b.open("/flows/" + waiting + "?outbox=billing")
+	b.press("Undo flow…")
+	b.confirmWithReason("the customer called", "Undo flow")
+	flows.Await(waiting, "undone")
+
+	b.open("/sagas/" + saga + "?outbox=billing")
+	b.press("Retry undo")
+	b.confirm("Retry undo")
+	b.sees("Retrying the undo of place-order")
 }
