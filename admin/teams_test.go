@@ -363,6 +363,12 @@ func TestTeamThatSharesASubscriptionSeesOnlyItsState(t *testing.T) {
 	if p := as[client.BatchPreview](s, token, "POST", "/events/skip-batch", `{"dryRun":true,"ids":["`+postponed+`"]}`, 200); p.Planned > 0 {
 		t.Errorf("the preview describes another team's event: %+v", p)
 	}
+	for name, want := range map[string]bool{"mail": false, "mailer": true} {
+		verdict := as[client.Overview](s, s.newToken(name+"-viewer", "viewer@"+name), "GET", "/overview", "", 200).Verdict
+		if strings.Contains(verdict, "No service has subscribed as "+name) != want {
+			t.Errorf("with the rights for %s, the overview says: %s", name, verdict)
+		}
+	}
 	decoded[client.Subscription](s, "POST", "/subscriptions/shop/pause", `{"until":"`+time.Now().Add(time.Hour).UTC().Format(time.RFC3339)+`"}`)
 	meshtest.Await(t, "the team's overview to name the pause", func() bool {
 		return strings.Contains(fmt.Sprint(as[client.Overview](s, token, "GET", "/overview", "", 200).Causes), "has the state paused")

@@ -49,6 +49,7 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		o.Verdict = idleVerdict(idle, o.States)
 		o.Verdict += unchecked(&o)
 	}
+	o.Verdict += unknownSubscribers(&o, &snap)
 	warnIfSlow(&o)
 	if len(o.Withheld) == 0 {
 		o.Unused = s.unusedFeatures(&snap)

@@ -104,3 +104,16 @@ func sharedCauses(snap *snapshot.Snapshot, scope access.Scope, facts *subhealth.
 	}
 	return causes
 }
+
+// unknownSubscribers returns a sentence if a team's rights name a subscriber that no service has started, as after a typo.
+func unknownSubscribers(o *client.Overview, snap *snapshot.Snapshot) string {
+	if len(o.Subscribers) == 0 || !snap.IsCurrent(snapshot.NATSServer) {
+		return ""
+	}
+	owners := snap.Owners()
+	unknown := slices.DeleteFunc(slices.Clone(o.Subscribers), func(name string) bool { return owners[name] != "" })
+	if len(unknown) == 0 {
+		return ""
+	}
+	return " No service has subscribed as " + strings.Join(unknown, ", ") + "."
+}

@@ -157,7 +157,7 @@ func TestButtonsOfSchedulesFlowsAndSagasReachAnotherOutbox(t *testing.T) {
 	}
 
 	b := newTab(t, shop.base, desk)
-	b.openWithSwitch("/events/" + scheduled[0].Row.ID)
+	b.openWithSwitch("/scheduled/" + scheduled[0].Row.ID + "?outbox=billing")
 	b.press("Reschedule…")
 	b.sees("Due (UTC)")
 	eval[bool](b, `(due.value = '2199-01-02T03:04:05', due.dispatchEvent(new Event('input')))`)
@@ -166,10 +166,10 @@ func TestButtonsOfSchedulesFlowsAndSagasReachAnotherOutbox(t *testing.T) {
 	b.press("Cancel event…")
 	b.confirmWithReason("the cart was paid", "Delete event")
 	b.sees("This event is not scheduled")
-	b.open("/events/" + scheduled[1].Row.ID)
+	b.open("/scheduled/" + scheduled[1].Row.ID + "?outbox=billing")
 	b.press("Send now…")
 	b.confirm("Send now")
-	b.sees("No scheduled events")
+	b.sees("This event is not scheduled")
 
 	b.open("/flows/" + flagged + "?outbox=billing")
 	b.press("Resolve…")
