@@ -173,7 +173,8 @@ func (w *world) editMetRun(f *facts, r *reader, e *event) bool {
 	return slices.ContainsFunc(stateOf[decisionState](w).edits, func(edit span) bool {
 		return edit.of == e.Mark && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(run run) bool {
 			running := run.began.Before(edit.from.Add(2*time.Second)) && run.ended.After(edit.from.Add(-time.Second))
-			return !run.Edited && run.succeeded && (running || w.shaken(edit.from, edit.to, run.process, "admin-"+e.outbox.name))
+			unrecorded := w.shaken(run.began, edit.from, "relay-"+e.outbox.name) // so the row could be skipped after its success
+			return !run.Edited && run.succeeded && (running || unrecorded || w.shaken(edit.from, edit.to, run.process, "admin-"+e.outbox.name))
 		})
 	})
 }
