@@ -390,5 +390,7 @@ func TestTeamKeepsTheDeadLettersOfARemovedSubscription(t *testing.T) {
 	}
 	s := serve(t, env)
 	token := s.newToken("mail", "operator@mail")
-	meshtest.Await(t, "the dead letter", func() bool { return len(as[client.DeadLetterPage](s, token, "GET", "/dead-letters", "", 200).Items) == 1 })
+	meshtest.Await(t, "the dead letter", func() bool {
+		return len(as[client.DeadLetterPage](s, token, "GET", "/dead-letters", "", 200).Items) == 1
+	})
 }

@@ -117,14 +117,12 @@ func TestOnlyPausesInForceComeBack(t *testing.T) {
 	f, ctx := newPausedMesh(t), t.Context()
 	b, queue := f.backup(), hookstream.QueuePrefix+"1"
 	checkpoints := meshaccess.Engine(f.m).Registry.Checkpoints
-	names := []string{"audit", "mail", "resumed", "resumed-by-07", "expired", "moving", "removed"}
+	names := []string{"audit", "mail", "resumed", "expired", "moving", "removed"}
 	f.place(names...)
 	f.must(nil, hookqueue.Of(f.m).Register(ctx, queue, []string{"mail"}))
 	f.pause(append(names, queue)...)
 	f.expectLost(b)
 
-	f.must(f.m.ResumeSubscription(ctx, "resumed-by-07"))
-	f.must(nil, checkpoints.Delete(ctx, floors.PauseDecisions)) // that release notes nothing
 	f.must(f.m.ResumeSubscription(ctx, "resumed"))
 	f.must(nil, f.m.RemoveSubscription(ctx, "removed", mesh.RemoveOptions{Forget: true}))
 	f.must(nil, checkpoints.Set(ctx, floors.ChangeJournal, map[string]any{"pauses": map[string]time.Time{"moving": {}, "mail": f.until}}))

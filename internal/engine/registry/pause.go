@@ -35,14 +35,8 @@ func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (mesht
 		return meshtype.SubscriptionState{}, err
 	}
 	s, err := reg.setPause(ctx, name, time.Time{}, "")
-	if err != nil {
+	if err != nil || s.Kind != meshtype.KindOwner {
 		return s, err
-	}
-	if err := reg.notePauseDecision(ctx, name); err != nil {
-		reg.bus.Log.Debug().Err(err).Msg("cannot note the resume; the alert of a lost pause would stay")
-	}
-	if s.Kind != meshtype.KindOwner {
-		return s, nil
 	}
 	store := subscribers.In(reg.Checkpoints.Bucket, reg.bus.JS, reg.bus.Names)
 	waiting, err := store.AwaitingEmptying(ctx, s.Consumers...)
@@ -63,6 +57,9 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 	}
 	if s.Durable == nil {
 		return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, name)
+	}
+	if until.IsZero() && !s.Durable.Paused {
+		reg.acceptLostPause(ctx, name)
 	}
 	durable := s.Durable.Name
 	// Write the checkpoint first, so that a durable recreated between the two steps starts paused.

@@ -118,8 +118,15 @@ func (reg *Registry) restoreDurablePause(ctx context.Context, p Pause) error {
 	return err
 }
 
-// PauseDecisions says when each subscription was last resumed, or got its lost pause back. An earlier copy of its pause
-// is void, in whichever outbox it lies.
+// acceptLostPause notes the resume of a subscription that has no pause. NATS may have lost one.
+func (reg *Registry) acceptLostPause(ctx context.Context, name string) {
+	if err := reg.notePauseDecision(ctx, name); err != nil {
+		reg.bus.Log.Debug().Err(err).Msg("cannot note the resume; the alert of a lost pause would stay")
+	}
+}
+
+// PauseDecisions says when each subscription got its lost pause back, or was resumed without a pause. An earlier copy of
+// its pause is void, in whichever outbox it lies.
 func (reg *Registry) PauseDecisions(ctx context.Context) (decided map[string]time.Time, err error) {
 	_, _, err = reg.Checkpoints.Load(ctx, floors.PauseDecisions, &decided)
 	return decided, err

@@ -55,6 +55,9 @@ func (reg *Registry) setPause(ctx context.Context, name string, until time.Time,
 	if queue.Queue == nil {
 		return s, err
 	}
+	if until.IsZero() && !queue.Queue.PausedUntil.After(reg.bus.Now()) {
+		reg.acceptLostPause(ctx, name)
+	}
 	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, floors.Queue.Key(name), func(q *meshtype.Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
