@@ -34,7 +34,8 @@ var causeLiterals = map[string]int{
 	"overdueCauses": 1, "recurringCauses": 1, "heldCauses": 1, "lostRowCauses": 1, "rewindCauses": 1, "topicCauses": 1, "failureCause": 1, "postponedCause": 1,
 	"commandCauses": 2, "overdueCommandCauses": 1, "sagaCauses": 1, "flowCauses": 1,
 	"causesOf": 1, "conditionCause": 1, "blockedCauses": 1, "webhookCauses": 1, "addSharedGaps": 1,
-	"addProblems": 1, // it only sums up other causes
+	"addProblems":  1, // it only sums up other causes
+	"sharedCauses": 1, // only teams get these, and alerts use those of causesOf
 }
 
 // everyCause returns a cause of each condition. Those whose functions need servers are copied here.
