@@ -60,10 +60,12 @@ func settingRow(f *pflag.Flag) string {
 }
 
 // The page begins with a table of the top-level commands for each job. Each command then has a section, in that order.
+// The shared flags come last.
 func TestReferenceOfCommands(t *testing.T) {
 	t.Parallel()
 	root := newRoot(nil)
 	documented := slices.DeleteFunc(settings.CommandsOf(root), func(c *cobra.Command) bool { return !isListed(c) })
+	shared := sharedFlagsOf(t, root)
 	var contents, sections strings.Builder
 	written := 0
 	for _, job := range jobs {
@@ -74,7 +76,7 @@ func TestReferenceOfCommands(t *testing.T) {
 			}
 			contents.WriteString(commandRow(top))
 			for _, c := range slices.DeleteFunc(settings.CommandsOf(top), func(c *cobra.Command) bool { return !isListed(c) }) {
-				sections.WriteString(commandSection(c))
+				sections.WriteString(commandSection(c, shared))
 				written++
 			}
 		}
@@ -82,7 +84,68 @@ func TestReferenceOfCommands(t *testing.T) {
 	if written != len(documented) {
 		t.Errorf("the page has %d of %d commands: add the others to the jobs of the help", written, len(documented))
 	}
-	doctest.Generated(t, "../../../../docs/reference/cli.md", contents.String()+sections.String())
+	printed := map[string]int{}
+	for line := range strings.Lines(sections.String()) {
+		if strings.HasPrefix(line, "| `-") {
+			printed[line]++
+		}
+	}
+	for row, n := range printed {
+		if n > 3 {
+			t.Errorf("%d commands repeat this flag: add it to flagSets: %s", n, row)
+		}
+	}
+	doctest.Generated(t, "../../../../docs/reference/cli.md", contents.String()+sections.String()+shared.section())
+}
+
+// flagSets are the flags that the page explains once. Their rows come from the model command. Another command links to
+// the set for each flag whose row is the same, so a flag with another meaning or default stays with its command.
+var flagSets = []struct{ title, model, flags string }{
+	{"Flags for outboxes", "events skip", "outbox all-outboxes"},
+	{"Flags for lists", "events ls", "all cursor export limit"},
+	{"Flags for filters", "events skip", "aggregate-id aggregate-type error-code error-text exhausted failed-since group key postponed since status subscriber tenant trace-id type until variant"},
+	{"Flags for filters of compensation commands", "commands ls", "type"},
+	{"Flags for actions", "events skip", "idempotency-key if-match reason yes"},
+	{"Flags for the audit log", "subs rm", "reason"},
+	{"Flags for bulk jobs", "events skip", "detach per-second"},
+	{"Flags for replays", "events replay", "dry-run leave-out-overtaken reset-attempts"},
+	{"Flags for enqueueing", "events enqueue", "aggregate-id aggregate-type content-type header key max-attempts not-before payload payload-file subscriber trace-id type"},
+	{"Flags for webhook endpoints", "webhooks create", "batch ca-file client-cert-file client-key-file concurrency content-type disable-after header match max-attempts method name " +
+		"oauth-audience oauth-client-id oauth-scope oauth-secret-file oauth-token-url rate request-timeout retry-client-errors signature-scheme signing success-status-max success-status-min topic transform type url"},
+	{"Flags for notification rules", "rules create", "dedupe-window disabled name pagerduty-key-file secret-file source subscriber to type"},
+	{"Flags for benchmarks", "bench bare", "fillfactor payload profiles round-trip shared-buffers"},
+}
+
+// sharedFlags maps the row of a shared flag to the title of its set.
+type sharedFlags map[string]string
+
+func sharedFlagsOf(t *testing.T, root *cobra.Command) sharedFlags {
+	t.Helper()
+	shared := sharedFlags{}
+	for _, set := range flagSets {
+		model, _, err := root.Find(strings.Fields(set.model))
+		if err != nil {
+			t.Fatal(err)
+		}
+		flags := listedFlags(model)
+		for name := range strings.FieldsSeq(set.flags) {
+			if flags[name] == nil {
+				t.Fatalf("%s has no flag --%s: correct flagSets", set.model, name)
+			}
+			shared[flagRow(flags[name])] = set.title
+		}
+	}
+	return shared
+}
+
+func (s sharedFlags) section() string {
+	var text strings.Builder
+	text.WriteString("\n## Shared flags\n\nA command takes only those of these flags that its own section names.\n")
+	for _, set := range flagSets {
+		rows := slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(row string) bool { return s[row] != set.title })
+		fmt.Fprintf(&text, "\n### %s\n\n%s\n", set.title, flagTable(rows))
+	}
+	return text.String()
 }
 
 // isListed reports whether the help leads to a command.
@@ -94,7 +157,7 @@ func commandRow(c *cobra.Command) string {
 	return fmt.Sprintf("| [`%s`](#%s) | %s |\n", pathOf(c), strings.ReplaceAll(c.CommandPath(), " ", "-"), doctest.Cell(c.Short))
 }
 
-func commandSection(c *cobra.Command) string {
+func commandSection(c *cobra.Command, shared sharedFlags) string {
 	level := "##"
 	if c.Parent().HasParent() {
 		level = "###"
@@ -116,7 +179,7 @@ func commandSection(c *cobra.Command) string {
 			parts = append(parts, "```sh\n"+example+"\n```")
 		}
 		parts = append(parts, helpParagraphs(details)...)
-		parts = append(parts, flagParagraphs(c)...)
+		parts = append(parts, flagParagraphs(c, shared)...)
 	}
 	return "\n" + strings.Join(parts, "\n\n") + "\n"
 }
@@ -135,8 +198,8 @@ func helpParagraphs(text string) (paragraphs []string) {
 	return paragraphs
 }
 
-// flagParagraphs returns a table of a command's own flags. It only names the settings, which have a page of their own.
-func flagParagraphs(c *cobra.Command) (paragraphs []string) {
+// listedFlags returns the flags that a command's section names.
+func listedFlags(c *cobra.Command) map[string]*pflag.Flag {
 	flags := map[string]*pflag.Flag{}
 	add := func(f *pflag.Flag) {
 		if !f.Hidden && f.Name != "help" && !isConnectionFlag(c.Root(), f.Name) {
@@ -145,21 +208,45 @@ func flagParagraphs(c *cobra.Command) (paragraphs []string) {
 	}
 	c.InheritedFlags().VisitAll(add)
 	c.LocalFlags().VisitAll(add)
+	return flags
+}
+
+// flagParagraphs returns a table of a command's own flags. It only names the shared flags and the settings, with links.
+func flagParagraphs(c *cobra.Command, shared sharedFlags) (paragraphs []string) {
+	flags := listedFlags(c)
 	var rows, settingNames []string
+	sharedNames := map[string][]string{} // by the set's title
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
-		if settings.FlagsOf(c)[name] != nil {
+		row := flagRow(flags[name])
+		switch title := shared[row]; {
+		case settings.FlagsOf(c)[name] != nil:
 			settingNames = append(settingNames, "`--"+name+"`")
-		} else {
-			rows = append(rows, flagRow(flags[name]))
+		case title != "":
+			sharedNames[title] = append(sharedNames[title], "`--"+name+"`")
+		default:
+			rows = append(rows, row)
 		}
 	}
 	if len(rows) > 0 {
-		paragraphs = append(paragraphs, "| flag | meaning |\n|---|---|\n"+strings.Join(rows, "\n"))
+		paragraphs = append(paragraphs, flagTable(rows))
+	}
+	var links []string
+	for _, set := range flagSets {
+		if names := sharedNames[set.title]; len(names) > 0 {
+			links = append(links, fmt.Sprintf("[%s](#%s)", strings.Join(names, ", "), strings.ReplaceAll(strings.ToLower(set.title), " ", "-")))
+		}
+	}
+	if len(links) > 0 {
+		paragraphs = append(paragraphs, "Shared flags: "+strings.Join(links, "; "))
 	}
 	if len(settingNames) > 0 {
 		paragraphs = append(paragraphs, "[Settings](settings.md): "+strings.Join(settingNames, ", "))
 	}
 	return paragraphs
+}
+
+func flagTable(rows []string) string {
+	return "| flag | meaning |\n|---|---|\n" + strings.Join(rows, "\n")
 }
 
 // flagRow splits the flag's line of the help, so that both show the same type and default.
