@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -18,11 +19,25 @@ import (
 
 const consumer, eventType = "billing", "order.placed"
 
+// recommended are the defaults that the guide recommends.
+var recommended = mesh.Defaults{Release: defaults.Newest}
+
+// usualHandlers is the default of -handlers, and of a subscriber's Concurrency.
+const usualHandlers = 16
+
+// concurrency is zero unless -handlers exceeds the default, because a Concurrency turns the sharing of the pool off.
+func (s settings) concurrency() int {
+	if s.handlers <= usualHandlers {
+		return 0
+	}
+	return s.handlers
+}
+
 func newOnce(ctx context.Context, on *servers, s settings) (contender, error) {
 	sub := outbox.Once(on.handlers, consumer, eventType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
 		return insertInvoices(ctx, tx, 0, d.Data.Number)
 	})
-	sub.Concurrency = s.handlers
+	sub.Concurrency = s.concurrency()
 	return newJetmesh(ctx, on, s, []mesh.Subscription{sub}, writeOrder)
 }
 
@@ -33,7 +48,7 @@ func newTopic(ctx context.Context, on *servers, s settings) (contender, error) {
 		subs[i] = outbox.Subscribe(on.handlers, consumer+strconv.Itoa(i), placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
 			return insertInvoices(ctx, tx, i, d.Data.Number)
 		})
-		subs[i].Concurrency = s.handlers
+		subs[i].Concurrency = s.concurrency()
 	}
 	return newJetmesh(ctx, on, s, subs, func(ctx context.Context, tx pgx.Tx, o order) error {
 		return outbox.Publish(ctx, tx, placed, strconv.Itoa(o.Number), o)
@@ -87,7 +102,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 		}
 		on.clients = append(on.clients, nc)
 		on.atStop(func() error { nc.Close(); return nil })
-		if *m, err = mesh.New(nc, mesh.Config{Logger: errorLog}); err != nil {
+		if *m, err = mesh.New(nc, mesh.Config{Defaults: recommended, Logger: errorLog}); err != nil {
 			return contender{}, err
 		}
 	}

@@ -58,7 +58,7 @@ func main() {
 	flag.DurationVar(&s.hold, "hold", time.Minute, "how long a rate must hold")
 	flag.DurationVar(&s.maxP99, "p99", 100*time.Millisecond, "a rate holds if its 99th percentile is below this")
 	flag.IntVar(&s.writers, "writers", 16, "connections that commit events")
-	flag.IntVar(&s.handlers, "handlers", 16, "connections that commit effects")
+	flag.IntVar(&s.handlers, "handlers", usualHandlers, "connections that commit effects")
 	flag.IntVar(&s.river.workers, "river-workers", 2000, "River's MaxWorkers")
 	flag.DurationVar(&s.river.cooldown, "river-cooldown", 10*time.Millisecond, "River's FetchCooldown")
 	flag.DurationVar(&s.river.poll, "river-poll", 20*time.Millisecond, "River's FetchPollInterval, if its cooldown is no longer")
