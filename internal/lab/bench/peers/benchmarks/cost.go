@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -72,22 +73,25 @@ func (r *report) cost() string {
 			f := r.under(l, way)
 			t.add(labels[way], f.cpuTime(), tenths(f.PostgresCPU/1000), f.latency(), tenths(f.WAL/1000))
 		}
-		sections = append(sections, fmt.Sprintf("**%s.** %s.\n\n%s", l, r.under(l, "topic").runs(), t))
+		ours := r.under(l, "topic")
+		sections = append(sections, fmt.Sprintf("**%s.** %s. jetmesh ran %s.\n\n%s", l, ours.runs(), ours.defaults(), t))
 	}
 	return strings.Join(sections, "\n\n")
 }
 
-// summary is the README's excerpt. Of River, it shows the cheapest and the quickest settings that were measured.
+// summary is the README's excerpt: Publish beside River with its defaults.
 func (r *report) summary() string {
-	t := table{{"for each event", "jetmesh", labels["river@default"], labels["river@2ms"]}}
-	add := func(label string, figure func(way string) float64) {
-		t.add(label, tenths(figure("topic")), tenths(figure("river@default")), tenths(figure("river@2ms")))
-	}
+	t := table{{"events", "CPU time, ms", "median latency, ms", "disk, kB"}}
+	pair := func(ours, rivers float64) string { return tenths(ours) + " / " + tenths(rivers) }
+	var defaults []string
 	for _, l := range loads {
-		add("**"+l.String()+":** CPU time, ms", func(way string) float64 { return r.under(l, way).CPU / 1000 })
-		add("median latency, ms", func(way string) float64 { return r.under(l, way).P50 })
+		ours, rivers := r.under(l, "topic"), r.under(l, "river@default")
+		disk := r.stored(l.event.contender("topic")).kB() + " / " + r.stored(l.event.contender("river")).kB()
+		t.add(l.String(), pair(ours.CPU/1000, rivers.CPU/1000), pair(ours.P50, rivers.P50), disk)
+		defaults = append(defaults, ours.defaults())
 	}
-	kB := func(e event, way string) string { return r.stored(e.contender(way)).kB() }
-	return fmt.Sprintf("%s\n\nIn Postgres, the small event takes %s kB of disk, and River's job %s kB. The large event takes %s kB, and River's three jobs %s kB.",
-		t, kB(small, "topic"), kB(small, "river"), kB(large, "topic"), kB(large, "river"))
+	if len(slices.Compact(defaults)) > 1 {
+		r.lacks(strings.Join(loadParts, ","), "figures with the same defaults for all loads")
+	}
+	return fmt.Sprintf("Each cell has one event's cost: jetmesh %s / the job queue River with its defaults.\n\n%s", defaults[0], t)
 }
