@@ -72,6 +72,11 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			}
 			return s.whyNotWritten(ctx, d, e)
 		}
+		if r.sharesPayload() {
+			if err := d.Query(ctx, s.SQL(selectSharedPayload), []any{r.ID}, r.scanSharedPayload); err != nil {
+				return fmt.Errorf("outbox: read the payload of existing event %s: %w", r.ID, err)
+			}
+		}
 		written[i].Row = *r
 		otherTenant := !tenant.Equal(r.Headers, e.Headers) && !compat.TenantDiffers.Old()
 		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || otherTenant

@@ -24,7 +24,7 @@ var hexColumns = func() string {
 
 func scanHexColumns(scan scanner) (Row, error) {
 	r, err := scanColumns(withHexTimes(scan))
-	if err == nil {
+	if err == nil && !r.sharesPayload() {
 		r.Payload, err = hex.DecodeString(string(r.Payload))
 	}
 	if err == nil && r.Status == StatusScheduled { // a scheduled event's NotBefore is selected as next_retry_at

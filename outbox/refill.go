@@ -59,7 +59,7 @@ const refillBatch = 200
 
 const refillRows = `
 select ` + rowColumns + ` from (
-	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows unbounded preceding) - octet_length(r.payload) as before from (
+	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows between unbounded preceding and 1 preceding) as before from (
 		select * from {{schema}}.outbox
 		where consumer = $1 and seq > $2 and (published_at >= $3 or not $11 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
 			and (coalesce(cardinality($8::text[]), 0) = 0 or event_type = any($8)) and $9 in ('', aggregate_type) and $10 in ('', aggregate_id)
@@ -155,6 +155,9 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 	for seq := int64(0); ; {
 		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap,
 			opts.Types, opts.AggregateType, opts.AggregateID, tap || sentOnly)
+		if err == nil {
+			batch, err = o.schema().withSharedPayloads(ctx, o.db(), batch)
+		}
 		if err != nil {
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}

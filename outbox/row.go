@@ -114,6 +114,12 @@ func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt,
 	if len(rows) == 0 {
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
+	if rows[0].sharesPayload() {
+		scan := func(row pgx.CollectableRow) (any, error) { return nil, rows[0].scanSharedPayload(row.Scan) }
+		if _, err := store.QueryAll(ctx, db, scan, s.SQL(selectSharedPayload), id); err != nil {
+			return Row{}, nil, fmt.Errorf("outbox: read the payload of event %s: %w", id, err)
+		}
+	}
 	if err := s.markHeld(ctx, db, rows); err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
 	}

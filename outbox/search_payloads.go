@@ -67,7 +67,7 @@ func (q search) inPayloads(ctx context.Context, match func(*mesh.Event) bool) (p
 		for i := range rows {
 			events[i] = rows[i].Event
 		}
-		matches, err := scan.Read(ctx, q.tx, q.schema.SQL("{{schema}}.outbox"), events)
+		matches, err := scan.Read(ctx, q.tx, store.Schema(q.schema), "outbox", events)
 		if err != nil {
 			return Page{}, next, err
 		}

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/sharedpayload"
 )
 
 // A successor is a newer event that has a vanished event's key, or that is the same request of a flow.
@@ -29,7 +30,7 @@ select coalesce(json_agg(case when m.flow_key <> '' then (
 		select json_build_object('ID', o.id) from (select * from {{schema}}.outbox where aggregate_id = m.aggregate_id offset 0) o
 		where o.event_type = m.type and o.headers ->> '` + flowstate.HeaderKey + `' = m.flow_key and o.headers ->> '` + flowstate.HeaderOp + `' = m.flow_op limit 1)
 	else coalesce(
-		(select ` + successorColumns + ` from {{schema}}.outbox where idempotency_key = m.key),
+		(select ` + successorColumns + ` from (select id, headers, ` + sharedpayload.OfRow + ` as payload from {{schema}}.outbox o where idempotency_key = m.key) o),
 		(select ` + successorColumns + ` from {{schema}}.scheduled where idempotency_key = m.key),
 		(select ` + successorColumns + ` from {{schema}}.topic_event where idempotency_key = m.published_key and event_type = m.type),
 		(select ` + successorColumns + ` from {{schema}}.topic_scheduled where idempotency_key = m.published_key and event_type = m.type)) end

@@ -90,6 +90,7 @@ var packages = []string{
 	"internal/upkeep",
 	"internal/identity",
 	"internal/recurring",
+	"internal/sharedpayload",
 
 	// The outbox
 	"outbox/internal/schema",

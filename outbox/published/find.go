@@ -124,7 +124,7 @@ func (r reader) search(ctx context.Context, q Query, match func(*mesh.Event) boo
 		}
 		matches := slices.Repeat([]bool{true}, len(read))
 		if match != nil {
-			if matches, err = scan.Read(ctx, r.tx, r.SQL("{{schema}}.topic_event"), plainEvents(read)); err != nil {
+			if matches, err = scan.Read(ctx, r.tx, store.Schema(r.Schema), "topic_event", plainEvents(read)); err != nil {
 				return nil, nil, err
 			}
 		}

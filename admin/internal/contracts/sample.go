@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 )
 
@@ -36,11 +37,11 @@ from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n),
 		select coalesce(e.headers ->> '` + mesh.PublishedIDHeader + `', e.id::text) as id, k.aggregate_type as kind,
 			e.status = 'skipped' as skipped, e.created_at, e.content_type, e.payload
 		from (select * from kinds limit 20) k, lateral (
-			(select id, headers, status, created_at, content_type, payload from {{schema}}.outbox
+			(select id, headers, status, created_at, content_type, ` + sharedpayload.OfRow + ` as payload from {{schema}}.outbox o
 			where consumer = any(array[w.consumer]) and event_type = w.event_type and aggregate_type = k.aggregate_type
 			order by consumer desc, created_at desc limit $3)
 			union all
-			(select id, headers, status, created_at, content_type, payload from {{schema}}.outbox
+			(select id, headers, status, created_at, content_type, ` + sharedpayload.OfRow + ` as payload from {{schema}}.outbox o
 			where consumer = any(array[w.consumer]) and event_type = w.event_type and aggregate_type = k.aggregate_type
 			order by consumer, created_at limit $3 / 5)) e
 		union all

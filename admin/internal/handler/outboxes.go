@@ -7,10 +7,11 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/outboxname"
 )
 
 // OutboxKey, followed by an outbox's id, is the bucket key under which an admin server registers that outbox.
-const OutboxKey = "outbox."
+const OutboxKey = outboxname.RegistrationKey
 
 // Outboxes lists the outboxes that have an admin server.
 func (s *Deps) Outboxes(ctx context.Context) ([]client.Outbox, error) {

@@ -21,7 +21,7 @@ import (
 
 // Keys in the bucket mesh-admin. Servers of release 0.2 read outbox.*, which matches only registrations.
 const (
-	registrationKey = "outbox."
+	registrationKey = outboxname.RegistrationKey
 	entryKey        = outboxname.EntryKey
 	secretKey       = "outbox.peers.key"
 )
@@ -42,6 +42,7 @@ type Registration struct {
 	client.Outbox
 	Answers  bool   `json:"answers,omitempty"`  // false in release 0.2, which answers no other admin server
 	Location string `json:"location,omitempty"` // of the outbox; releases before 0.7 leave it out
+	outboxname.Abilities
 }
 
 // The directory is a server's copy of the announcements.

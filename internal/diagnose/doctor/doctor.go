@@ -50,6 +50,7 @@ type Config struct {
 	Lag         uint64        // warn if a subscription lags by more messages; default 10,000; error at ten times that
 	Behind      time.Duration // warn if an event has waited longer for a subscription; default 5m
 	ClockSkew   time.Duration // warn if clocks differ by more; default 2s
+	Saving      int64         // suggest keeping payloads once if that would save more bytes; default 10 GB
 }
 
 func (c Config) withDefaults() Config {
@@ -60,6 +61,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Transaction, 5*time.Minute)
 	setDefault(&c.Lag, 10_000)
 	setDefault(&c.ClockSkew, clockskew.Servers)
+	setDefault(&c.Saving, 10e9)
 	return c
 }
 
@@ -122,6 +124,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	}
 	if e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkTopicLog)...)
+		findings = append(findings, e.run(ctx, checkPayloads)...)
 	}
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)

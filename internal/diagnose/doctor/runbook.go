@@ -121,6 +121,8 @@ var descriptions = []struct {
 			"Events have a header such as `Tenant`, which jetmesh does not recognise. Write `tenant` in lower case."},
 		{"outbox.table", "docs/operating/runbook.md#an-old-transaction",
 			"The outbox table has many dead rows, usually because of an old transaction."},
+		{"outbox.payloads", "docs/operating/sizing.md#keep-payloads-once",
+			"Says whether published payloads are kept once, and suggests it if that would save over 10 GB. Warns if a process from before 0.8 runs beside such an outbox, or if the way back is unfinished."},
 		{"outbox.copied", "",
 			"This database is a copy of another database, such as a restored dump. See [Backup and restore](docs/operating/backups-and-server-moves.md#backup-and-restore)."},
 		{"outboxes", "",

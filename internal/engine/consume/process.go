@@ -24,6 +24,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
 	p.Build = version.Build()
+	p.ReadsSharedPayloads = true
 	p.Defaults = pool.bus.Defaults.Release
 	p.Service = pool.bus.Service
 	for _, s := range subs {

@@ -22,7 +22,9 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sharedpayload"
 	"jetmesh/internal/testkit/natscluster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -174,11 +176,19 @@ func (s *servers) createDatabase(ctx context.Context, name string) (*pgxpool.Poo
 	if err != nil {
 		return nil, err
 	}
-	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return outbox.Migrate(ctx, c.Conn()) }); err != nil {
+	if err := createOutbox(ctx, pool); err != nil {
 		pool.Close()
 		return nil, err
 	}
 	return pool, nil
+}
+
+// createOutbox sets an outbox up as the guide does.
+func createOutbox(ctx context.Context, pool *pgxpool.Pool) error {
+	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return outbox.Migrate(ctx, c.Conn()) }); err != nil {
+		return err
+	}
+	return sharedpayload.Begin(ctx, readcommitted.DB{Pool: pool}, outbox.DefaultSchema)
 }
 
 func (s *servers) databaseURL() string { return s.conductorURL(eventsDB) }

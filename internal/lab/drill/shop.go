@@ -161,7 +161,7 @@ func (s *shop) startDatabase(ctx context.Context, name, table string) (err error
 	if db.pool, err = s.newPool(ctx, name); err != nil {
 		return err
 	}
-	if err := db.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return outbox.Migrate(ctx, c.Conn()) }); err != nil {
+	if err := createOutbox(ctx, db.pool); err != nil {
 		return err
 	}
 	_, err = db.pool.Exec(ctx, table)

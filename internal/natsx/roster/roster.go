@@ -38,6 +38,8 @@ type Process struct {
 
 	Defaults string `json:"defaults,omitempty"` // the Release of its mesh.Defaults
 
+	ReadsSharedPayloads bool `json:"readsSharedPayloads,omitempty"` // false before 0.8
+
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
 

@@ -27,7 +27,7 @@ func (s *session) newTopics(routes *routes) *topics {
 	t.log = topiclog.New(t, topiclog.Config{
 		DB: s.db, Mesh: s.m, Schema: s.cfg.Schema, Source: s.sourceID, FormerSources: s.formerSources, Epoch: s.lease.epoch,
 		PollInterval: s.cfg.PollInterval, Retention: s.cfg.TopicRetention, Metrics: &s.stats.topics, Tuning: s.tuning, Logger: s.log, Failures: &s.health.upkeep, Tasks: &s.health.tasks,
-		ScheduleHeld: &s.scheduleHold.held,
+		CopyRetention: s.cfg.Retention, ScheduleHeld: &s.scheduleHold.held,
 	})
 	s.wake.topics = t.log
 	return t

@@ -44,6 +44,8 @@ type dbCheckpoint struct {
 	Recovered time.Time `json:"recovered,omitzero"`
 	// Repairs says that the relay does its part for a restored subscriber. Relays before 0.6 leave it out.
 	Repairs bool `json:"repairs,omitempty"`
+	// SharesPayloads says that the relay can keep payloads once. Relays before 0.8 leave it out.
+	SharesPayloads bool `json:"sharesPayloads,omitempty"`
 
 	adopted bool   // it is that of a former source id
 	highest uint64 // highest sequence in the map Unsure, to rule out most outcomes quickly
@@ -74,7 +76,8 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 func RecordedOutbox(metadata map[string]string) identity.Recorded {
 	var m dbCheckpoint
 	_ = json.Unmarshal([]byte(metadata[checkpointKey]), &m)
-	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch, LeaseEnd: m.Database.Lease.UTC()}
+	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch, LeaseEnd: m.Database.Lease.UTC(),
+		SharesPayloads: m.SharesPayloads}
 }
 
 // RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
@@ -110,7 +113,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	}
 	r.checkpoint = dbCheckpoint{
 		Database: here, Home: r.lease.home, Schema: string(r.cfg.Schema), Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table,
-		Place: place, Stream: watcher.streamCreated, Repairs: true,
+		Place: place, Stream: watcher.streamCreated, Repairs: true, SharesPayloads: true,
 	}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)

@@ -30,8 +30,8 @@ import (
 // row must stay pending to be published ahead of the later events of its aggregate.
 //
 // A success leaves tracked_status and the error columns unchanged unless the event had failed, so it needs no index
-// update. The unnest calls are in a select list because a from clause would copy each array into a table first, which
-// takes a tenth of the statement's time.
+// update. It drops a payload that the row shares with the topic log. The unnest calls are in a select list because a from
+// clause would copy each array into a table first, which takes a tenth of the statement's time.
 const settleRows = `
 update {{schema}}.outbox o set
 	status = u.status, tracked_status = case
@@ -44,6 +44,7 @@ update {{schema}}.outbox o set
 	stream_seq = case when u.generation = o.generation and o.tracked_status in ('dispatching', 'failed') then coalesce(o.stream_seq, u.stream_seq) else u.stream_seq end,
 	published_at = coalesce(o.published_at, u.published_at), updated_at = now(),
 	settled_at = case when u.status = 'dispatched' then now() end, unowned = nullif(o.unowned, true),
+	payload = case when u.status = 'dispatched' and o.shares_payload then null else o.payload end,
 	wait_kind = case when ` + reportCameFirst + ` then o.wait_kind else u.wait end,
 	wait_after = case when ` + reportCameFirst + ` then o.wait_after when u.wait is not null then array[u.generation, u.attempt] end,
 	wait_since = case when ` + reportCameFirst + ` then o.wait_since end
@@ -69,7 +70,8 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 const settleFirstSuccesses = `
 update {{schema}}.outbox o set
 	status = 'dispatched', tracked_status = null, attempt = 1, locked_by = ($8::text[])[coalesce(u.instance, 1)], locked_at = u.started_at, started_at = u.started_at,
-	duration_ms = u.duration_ms, stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at), updated_at = now(), settled_at = now()
+	duration_ms = u.duration_ms, stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at), updated_at = now(), settled_at = now(),
+	payload = case when o.shares_payload then null else o.payload end
 from (select unnest($1::bigint[]), unnest($2::uuid[]), unnest($3::timestamptz[]), unnest($4::float8[]), unnest($5::bigint[]), unnest($6::timestamptz[]), unnest($7::int[]))
 	as u (seq, id, started_at, duration_ms, stream_seq, published_at, instance)
 where o.seq = u.seq and case when o.id = u.id then o.status = 'pending' and o.generation = 0 end`

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
@@ -85,8 +86,8 @@ func (r *Repairer) findLost(ctx context.Context, l *marks.Loss, after int64) (ro
 	return rows, last, more, err
 }
 
-// withoutSuperseded leaves out the handled copies that a rebuild has replaced. Without a copy it runs no statement, so that
-// only users of topics need grants on their tables.
+// withoutSuperseded leaves out the handled copies that a rebuild has replaced, or whose shared payload is gone. Without a
+// copy it runs no statement, so that only users of topics need grants on their tables.
 func (r *Repairer) withoutSuperseded(ctx context.Context, rows []lostRow) ([]lostRow, error) {
 	var copies, superseded []int64
 	for _, row := range rows {
@@ -97,7 +98,7 @@ func (r *Repairer) withoutSuperseded(ctx context.Context, rows []lostRow) ([]los
 	if len(copies) == 0 {
 		return rows, nil
 	}
-	const query = `select array(select o.seq from {{schema}}.outbox o where o.seq = any($1) and ` + topiclog.Superseded + `)`
+	const query = `select array(select o.seq from {{schema}}.outbox o where o.seq = any($1) and (` + topiclog.Superseded + ` or ` + sharedpayload.OfRow + ` is null))`
 	err := r.DB.QueryRow(ctx, r.Schema.SQL(query), copies).Scan(&superseded)
 	return slices.DeleteFunc(rows, func(row lostRow) bool { return slices.Contains(superseded, row.Seq) }), err
 }

@@ -24,7 +24,8 @@ create table {{schema}}.meta (
     -- By consumer: the lowest seq that an unowned event may have. It takes the place of an index on outbox.unowned.
     unowned_from     jsonb not null default '{}',
     -- By consumer: a time by which all of its purged events were settled that had been written, not published.
-    purged_written   jsonb not null default '{}'
+    purged_written   jsonb not null default '{}',
+    keep_payloads    text -- a sharedpayload.Mode; null if no copy has ever shared its payload
 ) with (fillfactor = 20); -- updated all the time: room for new versions in the one page
 
 -- Each write needs two facts from the row of meta, which the relay updates every second. While an old snapshot is open, the row's
@@ -45,7 +46,7 @@ create table {{schema}}.outbox (
     aggregate_type  text not null,
     aggregate_id    text not null,
     idempotency_key text,
-    payload         bytea not null,
+    payload         bytea, -- null in a handled copy that shares it; see package sharedpayload
     content_type    text not null,
     headers         jsonb not null default '{}' check (jsonb_typeof(headers) = 'object'),
     trace_id        text not null,
@@ -78,7 +79,8 @@ create table {{schema}}.outbox (
     logged_at       timestamptz, -- and that event's numbered_at
     wait_kind       text, -- why the event waits for another run; see eventstate.Wait
     wait_after      integer[], -- the generation and attempt for which that holds
-    wait_since      timestamptz -- set if the event waits in the process of an ordered subscriber
+    wait_since      timestamptz, -- set if the event waits in the process of an ordered subscriber
+    shares_payload  boolean -- true: the log has this copy's payload
 ) with (
     -- Vacuum by what changes, not by what the table has gathered: at the default of 20 % a
     -- table of ten million rows is left alone until two million are dead.
@@ -99,6 +101,7 @@ create table {{schema}}.outbox (
     -- A payload that still has over 1 kB when compressed leaves the row, and so needs no room for the update.
     toast_tuple_target = 1024
 );
+alter table {{schema}}.outbox add constraint payload_not_null check (payload is not null or shares_payload is true) not valid;
 -- No index may cover status, settled_at or another column that success changes; see above.
 create unique index outbox_seq on {{schema}}.outbox (seq);
 create unique index outbox_key on {{schema}}.outbox (idempotency_key) where idempotency_key is not null;

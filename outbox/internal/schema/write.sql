@@ -215,6 +215,10 @@ begin
     then
         raise unique_violation using message = 'outbox: the event was not stored: its idempotency key or id belongs to an event of another tenant: put the tenant into the key';
     end if;
+    if known.payload is null then -- only this case needs a grant on the log
+        execute 'select coalesce(o.payload, (select payload from {{schema}}.topic_event where event_type = o.event_type and position = o.log_position), '''')
+            from {{schema}}.outbox o where id = $1' into known.payload using known.id;
+    end if;
     return jsonb_build_object('id', known.id, 'existed', true, 'differs',
         (known.aggregate_type, known.aggregate_id, known.content_type, known.payload) <> (aggregate_type, aggregate_id, content_type, payload));
 end $$;

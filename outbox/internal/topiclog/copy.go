@@ -127,19 +127,20 @@ from (
 
 // insertCopies is the first part of a statement that inserts the copies c of the events e. It has no "on conflict"
 // clause on purpose. If a copy's seq or key collides unexpectedly, the transaction must fail rather than drop the copy.
+// The last value, [sharesPayload], must follow.
 const insertCopies = `
-insert into {{schema}}.outbox (` + store.WrittenColumns + `, log_position, logged_at)
+insert into {{schema}}.outbox (` + store.WrittenColumns + `, log_position, logged_at, shares_payload)
 select c.copy_id, c.consumer, e.event_type, e.aggregate_type, e.aggregate_id, c.key, e.payload, e.content_type,
 	e.headers || jsonb_build_object('` + mesh.PublishedIDHeader + `', e.id), e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at),
-	e.position, e.numbered_at`
+	e.position, e.numbered_at, `
 
 // copyEvents makes the copies that the query {{copies}} selects. It returns one row for each place that it moved.
 //
 // Payloads are fetched last, so that no sort carries them. The transaction takes its id before any row takes a seq, as
 // the relay's search for gaps requires.
-const copyEvents = `
+var copyEvents = `
 with copies as materialized ({{copies}}),
-inserted as (` + insertCopies + `
+inserted as (` + insertCopies + sharesPayload(6) + `
 	from (select * from copies where case when made then pg_current_xact_id() is not null end order by position) c,
 		lateral (select * from {{schema}}.topic_event where ctid = c.tid offset 0) e
 	order by c.position
@@ -191,7 +192,7 @@ type move struct {
 // queueCopy adds a statement made by copyStatements to a batch. Each consumer gets at most limit copies.
 func (l *Log) queueCopy(batch *pgx.Batch, statement string, consumers []string, limit int, moves *[]move) {
 	var m move
-	l.queue(batch, statement, []any{consumers, limit, maxStepRows, maxStepBytes, maxConsumers},
+	l.queue(batch, statement, append([]any{consumers, limit, maxStepRows, maxStepBytes, maxConsumers}, l.shareArgs()...),
 		[]any{&m.consumer, &m.eventType, &m.place, &m.copies, &m.bytes, &m.rekeyed, &m.example}, func() { *moves = append(*moves, m) })
 }
 

@@ -29,6 +29,8 @@
 // An operator can skip only copies. So a [subscribers.CopyRequest] makes the backlog loop copy up to a position although
 // the subscriber has no room. These copies wait in the table, as the written events of a lagging owner do.
 //
+// A copy may share its payload with the log; see package sharedpayload.
+//
 // Copies are inserted without looking up their ids and keys. If one is taken, the transaction fails and runs again with
 // the lookups.
 //

@@ -47,7 +47,7 @@ moves as (
 	on conflict (consumer, event_type) do update set place = excluded.place
 	returning consumer, event_type, place, run, start_at
 ),
-inserted as (` + insertCopies + `
+inserted as (` + insertCopies + sharesPayload(9) + `
 	from (select * from event order by position offset 0) e, lateral (
 		select s.consumer, {{schema}}.topic_copy_id(e.id, s.consumer, s.run) as copy_id,
 			(select ` + CopyKey + ` from (select s.consumer, s.run, e.idempotency_key) e) as key
@@ -70,7 +70,7 @@ func (l *Log) queueCopyFew(batch *pgx.Batch, others []string, fanOut int, head i
 	var at *time.Time
 	limit := min(maxFew, l.Tuning.CopyBatch, maxStepRows/fanOut)
 	args := []any{others, head, headTime, limit, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds(), maxStepBytes / fanOut}
-	l.queue(batch, copyFew, args, []any{&m.eventType, &m.consumer, &m.place, &at, &m.copies, &m.bytes}, func() {
+	l.queue(batch, copyFew, append(args, l.shareArgs()...), []any{&m.eventType, &m.consumer, &m.place, &at, &m.copies, &m.bytes}, func() {
 		if m.consumer != "" {
 			r.moves = append(r.moves, m)
 			return

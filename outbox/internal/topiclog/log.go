@@ -57,6 +57,7 @@ type Config struct {
 	Epoch         int64    // epoch of the session's lease
 	PollInterval  time.Duration
 	Retention     time.Duration // default for event types without a retention of their own
+	CopyRetention time.Duration // of settled outbox rows
 	Tuning        tuning.Values
 	Metrics       *Metrics
 	Logger        zerolog.Logger

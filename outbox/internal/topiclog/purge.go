@@ -23,7 +23,13 @@ type purger struct {
 	*Log
 	next  time.Time
 	types []string // event types that the current pass has yet to purge
+
+	failures int // since the last complete pass
 }
+
+// limit is the number of events for one transaction. It falls after a failure, because returning their payloads to
+// many copies may take too long.
+func (p *purger) limit() int { return max(maxPurged>>(3*p.failures), 1) }
 
 // step syncs the registrations, and then purges for about maxPurgeStep. It reports whether the pass has more to do.
 func (p *purger) step(ctx context.Context) (more bool, err error) {
@@ -67,12 +73,15 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if purged < maxPurged {
+		if purged < p.limit() {
 			p.types = p.types[1:]
 		}
 		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return false, err
 		}
+	}
+	if len(p.types) == 0 {
+		p.failures = 0
 	}
 	return len(p.types) > 0, nil
 }
@@ -102,22 +111,29 @@ with gone as (
 			select id, numbered_at from {{schema}}.topic_event where event_type = $2 and position <= (
 				select coalesce(min(place), 9223372036854775807) from {{schema}}.topic_subscriber where event_type = $2 and not removed)
 			order by position limit $3::int) e
-		where numbered_at < (select ` + meshTime("now()", 4) + ` - ` + retentionOf + ` from {{schema}}.topic t where t.event_type = $2)))
+		where numbered_at < (select ` + meshTime("now()", 4) + ` - ` + purgedAfter(5) + `
+			from {{schema}}.topic t, lateral (select ` + retentionOf + ` offset 0) r (kept) where t.event_type = $2)))
 	returning ordinal, numbered_at
-),
-noted as (
-	update {{schema}}.topic set (purged, purged_until) = (select max(ordinal), max(numbered_at) from gone)
-	where event_type = $2 and exists (select from gone)
 )
-select count(*) from gone`
+select count(*), set_config('jetmesh.purged', json_build_object('ordinal', max(ordinal), 'at', max(numbered_at))::text, true) from gone`
+
+// notePurged is a statement of its own, so that numbering does not wait for the type's row while a trigger returns the
+// purged payloads to their copies.
+const notePurged = `
+update {{schema}}.topic set purged = gone.ordinal, purged_until = gone.at
+from json_to_record(current_setting('jetmesh.purged')::json) gone (ordinal bigint, at timestamptz)
+where event_type = $1 and gone.ordinal is not null`
 
 func (p *purger) purge(ctx context.Context, eventType string) (purged int, err error) {
 	batch := p.begin(time.Second)
 	// Commit asynchronously, because the purge locks the type's row in table topic, and numbering waits for that lock.
 	// If a crash loses the commit, a later pass repeats the purge.
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-	p.queue(batch, purgeType, []any{p.Retention.Seconds(), eventType, maxPurged, p.session.ClockOffset().Seconds()}, []any{&purged}, nil)
+	args := append([]any{p.Retention.Seconds(), eventType, p.limit(), p.session.ClockOffset().Seconds()}, p.purgedAfterArgs()...)
+	p.queue(batch, purgeType, args, []any{&purged, nil}, nil)
+	batch.Queue(p.Schema.SQL(notePurged), eventType)
 	if err := p.commit(ctx, batch); err != nil {
+		p.failures++
 		return 0, fmt.Errorf("purge events of type %s: %w", eventType, err)
 	}
 	p.Metrics.purged.Add(int64(purged))

@@ -29,6 +29,7 @@ type logStatus struct {
 	report  subscribers.Report
 	waits   map[string]time.Duration // by consumer: the age of its oldest event without a copy
 	expired []string                 // types whose oldest event is past its retention
+	unusual []string                 // types for which [Log.outlastsCopies] differs from the default
 }
 
 // report stores the outbox's report if it has changed, or if NATS has lost it.
@@ -129,7 +130,7 @@ const latestRetention = `greatest(coalesce(t.retention, $1::float8 * interval '1
 var selectTypeStatus = `
 select t.event_type, t.published, coalesce(t.published - e.ordinal + 1, 0), e.numbered_at, t.last_at,
 	case when coalesce(e.ordinal - 1, t.published) > t.purged then coalesce(e.numbered_at, t.last_at) else t.purged_until end,
-	coalesce(extract(epoch from r.kept), 0)::float8, (e.numbered_at < ` + meshTime("now()", 2) + ` - r.kept) is true, coalesce(e.aggregate_type, ''),
+	coalesce(extract(epoch from r.kept), 0)::float8, (e.numbered_at < ` + meshTime("now()", 2) + ` - ` + purgedAfter(3) + `) is true, coalesce(e.aggregate_type, ''),
 	(r.kept > ` + latestRetention + `) is true
 from {{schema}}.topic t cross join lateral (select ` + retentionOf + ` offset 0) r (kept) left join lateral (
 	select ordinal, numbered_at, aggregate_type from {{schema}}.topic_event e where e.event_type = t.event_type and e.position is not null
@@ -167,7 +168,7 @@ func (l *Log) readStatus(ctx context.Context) (*logStatus, error) {
 	batch := beginRead()
 	offset := l.session.ClockOffset().Seconds()
 	dest := []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired, &t.AggregateType, &t.Undeclared}
-	l.queue(batch, selectTypeStatus, []any{l.Retention.Seconds(), offset}, dest, func() {
+	l.queue(batch, selectTypeStatus, append([]any{l.Retention.Seconds(), offset}, l.purgedAfterArgs()...), dest, func() {
 		if seconds >= mesh.Forever.Seconds()-1 {
 			seconds = 0
 		}
@@ -178,6 +179,9 @@ func (l *Log) readStatus(ctx context.Context) (*logStatus, error) {
 		types[eventType] = t
 		if expired {
 			s.expired = append(s.expired, eventType)
+		}
+		if l.outlastsCopies(t.Retention) != l.outlastsCopies(l.Retention) {
+			s.unusual = append(s.unusual, eventType)
 		}
 	})
 	l.queue(batch, selectLag, []any{lagging, offset}, []any{&consumer, &eventType, &lag, &seconds}, func() {

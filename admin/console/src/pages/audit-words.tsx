@@ -25,6 +25,7 @@ const verbs: Record<string, string> = {
   subscribeToTopic: 'subscribed', unsubscribeFromTopic: 'unsubscribed', rebuildSubscriber: 'rebuilt subscriber', setTopicRetention: 'set the retention of topic',
   removeSubscription: 'removed subscriber', renameSubscription: 'renamed', filterSubscription: 'chose the events of', moveSubscription: 'moved', setSubscription: 'changed',
   refillSubscription: 'refilled', dismissRefillOfSubscription: 'dismissed a refill of', giveUpConsumer: 'skipped the events of subscriber', adoptOutbox: 'adopted outbox', forgetOutbox: 'forgot outbox',
+  keepPayloads: 'chose to keep payloads',
   restoreTopology: 'restored tokens, rules and endpoints', createToken: 'created token', revokeToken: 'revoked token',
   pushContracts: 'pushed the contracts of', removeContracts: 'removed the contracts of',
   createSession: 'logged in', deleteSession: 'logged out',

@@ -35,6 +35,7 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 		{"subs give-up parcels --yes", "giveUpConsumer"},
 		{"subs rm mailer --yes --force", "removeSubscription"},
 		{"outbox forget 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06 --yes", "forgetOutbox"},
+		{"outbox keep-payloads once", "keepPayloads"},
 		{"erase order nobody --yes", "eraseAggregate"},
 		{"topology restore", "restoreTopology"},
 		{"token create --name ci --permission viewer", "createToken"},

@@ -65,6 +65,11 @@ func showReport(w io.Writer, own []doctor.Finding, others *othersReport, all boo
 		s.problems(theirs)
 	}
 	passed := ofLevel(own, doctor.OK)
+	for _, f := range passed {
+		if f.Advice != "" {
+			s.finding(operate.Plain, "note", f)
+		}
+	}
 	count := quantity.Grouped(len(passed), "check")
 	if !all {
 		s.paragraph(count + " passed. --all lists them.")
@@ -97,18 +102,21 @@ func ofLevel(findings []doctor.Finding, level string) []doctor.Finding {
 
 // problems prints the errors and then the warnings, each with its remedies.
 func (s *reportScreen) problems(findings []doctor.Finding) {
+	for _, f := range ofLevel(findings, doctor.Error) {
+		s.finding(operate.Red, f.Level, f)
+	}
+	for _, f := range ofLevel(findings, doctor.Warning) {
+		s.finding(operate.Amber, f.Level, f)
+	}
+}
+
+func (s *reportScreen) finding(tone operate.Tone, mark string, f doctor.Finding) {
 	margin := strings.Repeat(" ", findingIndent)
-	for _, f := range slices.Concat(ofLevel(findings, doctor.Error), ofLevel(findings, doctor.Warning)) {
-		tone := operate.Amber
-		if f.Level == doctor.Error {
-			tone = operate.Red
-		}
-		s.line(operate.Plain, "", "", 0)
-		s.line(tone, f.Level, margin[len(f.Level):]+strings.TrimSpace(f.Check+" "+subjectOf(&f)), findingIndent)
-		s.line(operate.Plain, "", margin+s.plain(f.Found), findingIndent)
-		for _, remedy := range f.Remedies() {
-			s.line(operate.Plain, "", margin+"-> "+s.plain(remedy), findingIndent+len("-> "))
-		}
+	s.line(operate.Plain, "", "", 0)
+	s.line(tone, mark, margin[len(mark):]+strings.TrimSpace(f.Check+" "+subjectOf(&f)), findingIndent)
+	s.line(operate.Plain, "", margin+s.plain(f.Found), findingIndent)
+	for _, remedy := range f.Remedies() {
+		s.line(operate.Plain, "", margin+"-> "+s.plain(remedy), findingIndent+len("-> "))
 	}
 }
 

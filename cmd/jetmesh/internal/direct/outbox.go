@@ -15,9 +15,9 @@ import (
 )
 
 func newOutbox(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: settings.CheckArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox's storage, or one that was moved, cloned or deleted", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(withReason(newOutboxAdopt(s)), newOutboxDetach(s), withReason(newOutboxForget(s)), remote.NewOutboxRetire(s))
+	cmd.AddCommand(withReason(newOutboxAdopt(s)), newOutboxDetach(s), withReason(newOutboxForget(s)), withReason(newOutboxKeepPayloads(s)), remote.NewOutboxRetire(s))
 	return cmd
 }
 

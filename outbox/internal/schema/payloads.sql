@@ -1,0 +1,37 @@
+-- A copy that is no longer handled takes its payload back, so the relay never reads the log.
+create function {{schema}}.reopen_copy() returns trigger language plpgsql security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off as $$
+begin
+    if tg_relid = '{{schema}}.outbox'::regclass then -- anyone may attach this function to a table of their own
+        update {{schema}}.outbox o set shares_payload = null, payload = (
+            select e.payload from {{schema}}.topic_event e where e.event_type = o.event_type and e.position = o.log_position and e.content_type = o.content_type)
+        where o.id = new.id and o.payload is null;
+    end if;
+    return null;
+end $$;
+-- A trigger before the update would cost every update a row lock, whatever its condition.
+create trigger reopen_copy after update of status on {{schema}}.outbox for each row
+    when (new.payload is null and new.status <> 'dispatched') execute function {{schema}}.reopen_copy();
+
+-- The copies of an event that leaves the log, or changes there, take their payload back. Their ids begin with the first
+-- nine bytes of the event's; see topic_copy_id.
+create function {{schema}}.return_payloads() returns trigger language plpgsql security definer
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off as $$
+begin
+    if tg_relid <> '{{schema}}.topic_event'::regclass or (select keep_payloads from {{schema}}.meta) is null then
+        return null;
+    end if;
+    execute format($return$
+        update {{schema}}.outbox o set shares_payload = null, payload = coalesce(o.payload, e.payload)
+        from %s e, lateral (
+            select id from {{schema}}.outbox c
+            where c.id between (left(e.id::text, 21) || '00-000000000000')::uuid and (left(e.id::text, 21) || 'ff-ffffffffffff')::uuid
+                and c.shares_payload and c.log_position = e.position offset 0) c
+        where o.id = c.id and substr(e.id::text, 15, 1) <> '0'
+    $return$, case tg_op when 'DELETE' then 'gone' else '(select ($1).*)' end) using old;
+    return null;
+end $$;
+create trigger return_purged_payloads after delete on {{schema}}.topic_event referencing old table as gone
+    for each statement execute function {{schema}}.return_payloads();
+create trigger return_changed_payload after update of payload on {{schema}}.topic_event
+    for each row execute function {{schema}}.return_payloads();

@@ -1,0 +1,62 @@
+//go:build full
+
+package recovery
+
+import (
+	"testing"
+	"time"
+
+	"jetmesh/internal/pg/readcommitted"
+	repair "jetmesh/internal/recovery"
+	"jetmesh/internal/sharedpayload"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const countEmptied = `select count(*) from mesh.outbox where payload is null`
+
+func keepPayloadsOnce(t *testing.T, env *meshtest.Env) {
+	requireNoError(t, sharedpayload.Begin(t.Context(), readcommitted.DB{Pool: env.Pool}, outbox.DefaultSchema))
+}
+
+func TestRepairSendsCopiesWhosePayloadsAreKeptOnce(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		keepPayloadsOnce(s.t, s.shop)
+		s.publishes = true
+		s.shop.Relay(outbox.RelayConfig{})
+		placed := mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
+		sub := outbox.Handle(outbox.New(s.billing.Pool), placed.Subscriber("billing", mesh.FromOldest), enter)
+		s.lose(sub)
+		if n := scan[int](s.t, s.shop, countEmptied); n != 5 {
+			s.t.Fatalf("%d copies have given up their payloads, want 5", n)
+		}
+		s.start(sub)
+		s.recover(repair.Options{})
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Errorf("got %+v, want a complete repair", got)
+		}
+		s.expectEntries(false)
+	})
+}
+
+func TestHandledCopyOfAnotherPayloadIsNoVanishedEventWrittenAgain(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		keepPayloadsOnce(s.t, s.billing)
+		began := time.Now()
+		issued := mesh.Topic[int]{Type: "invoice.issued", AggregateType: "invoice"}
+		s.start(outbox.Handle(outbox.New(s.billing.Pool), issued.Subscriber("ledger", mesh.FromOldest), enter))
+		_, stopRelay := s.billing.Relay(outbox.RelayConfig{})
+		exec(s.t, s.billing, `select mesh.publish('invoice.issued', 'invoice', '1', '1', idempotency_key => 'invoice:1')`)
+		s.billing.AwaitCount(outbox.StatusDispatched, 1)
+		stopRelay()
+		exec(s.t, s.billing, `update mesh.outbox set id = gen_random_uuid()`) // the row now stands for a later event with that key
+		if got := s.vanished(began); got.Count != 0 {
+			s.t.Errorf("with the same payload: got %+v, want the event written again", got)
+		}
+		exec(s.t, s.billing, `update mesh.topic_event set payload = '2'`)
+		if got := s.vanished(began); got.Count != 1 || got.Events[0].KeyReusedBy == "" {
+			s.t.Errorf("with another payload: got %+v, want a reused key", got)
+		}
+	})
+}
