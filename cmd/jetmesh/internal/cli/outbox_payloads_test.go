@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/floors"
@@ -62,7 +63,7 @@ func TestCommandsAnswerAlikeIfPayloadsAreKeptOnce(t *testing.T) {
 	lines := map[string]string{
 		"events show -o json " + id:                                         "ann@example.com",
 		"events ls --payload-text ann@example.com":                          id,
-		"events export --payloads":                                          "bob@example.com",
+		"events ls --export jsonl --payloads":                               "bob@example.com",
 		"contracts check " + contractsFile(t, shape.File{Readers: readers}): "Extra",
 	}
 	ask := func(line string) string {
@@ -99,7 +100,7 @@ func TestKeepPayloadsOnceRefusesOnlyRunningOlderProcesses(t *testing.T) {
 		}
 	}
 	announce(0)
-	in.expect(exitConflict, "from before 0.8: process shop-1 of shop, an admin server.", "outbox", "keep-payloads", "once")
+	in.expect(operate.ExitConflict, "from before 0.8: process shop-1 of shop, an admin server.", "outbox", "keep-payloads", "once")
 	announce(2 * time.Minute)
 	in.expect(exitOK, "Payloads are kept once.", "outbox", "keep-payloads", "once")
 

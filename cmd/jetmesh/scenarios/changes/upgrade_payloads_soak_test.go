@@ -19,7 +19,7 @@ func TestSoakUpgradeKeepPayloadsOnceAndGoBackOnACluster(t *testing.T) {
 	c.roll(seventh)
 	c.migrate(this)
 	c.awaitOrders(5)
-	const exitConflict = 4
+	const exitConflict = 5
 	out, code := c.jetmesh(this, c.shop, "outbox", "keep-payloads", "once")
 	for _, older := range []string{"the relay ", "process ", "an admin server"} {
 		if code != exitConflict || !strings.Contains(out, older) {
@@ -51,8 +51,8 @@ func TestSoakUpgradeKeepPayloadsOnceAndGoBackOnACluster(t *testing.T) {
 	if err := <-reader.ended; err != nil || !reader.log.Has(payload) {
 		t.Errorf("0.7 does not show the payload %s: %v\n%s", payload, err, reader.log.String())
 	}
-	out, code = c.jetmesh(seventh, c.shop, "subs", "resend", "points", "--owner", "--subscriber", "points", "--from", "1h", "-o", "json")
-	if code != exitOK || !strings.Contains(strings.Join(strings.Fields(out), ""), `"missing":0`) {
+	out, code = c.jetmesh(seventh, c.shop, "subs", "resend", "points", "--owner", "--subscriber", "points", "--from", "1h")
+	if code != exitOK || !strings.Contains(out, ", 0 no longer have a payload") {
 		t.Errorf("the resend of 0.7 exited with %d, or missed events:\n%s", code, out)
 	}
 	c.requireFlowsWent(seventh, this)

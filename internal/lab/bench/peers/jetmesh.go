@@ -12,6 +12,8 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -51,6 +53,9 @@ func (r *run) measureMesh(ctx context.Context, p *meshPeer, subs ...mesh.Subscri
 	err := r.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return p.schema.Migrate(ctx, conn.Conn()) })
 	if err != nil {
 		return figures{}, fmt.Errorf("make the tables: %w", err)
+	}
+	if err := sharedpayload.Begin(ctx, readcommitted.DB{Pool: r.pool}, p.schema); err != nil {
+		return figures{}, err
 	}
 	log := zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)
 	var relaying *mesh.Mesh

@@ -25,6 +25,7 @@ var blocks = []block{
 	{manualPage, "backlog", backlogParts, (*report).backlogs},
 	{manualPage, "flood", []string{"flood"}, (*report).flood},
 	{sizingPage, "sizes", []string{"disk", "sizes"}, (*report).sizes},
+	{sizingPage, "lean", []string{"lean"}, (*report).lean},
 	{sizingPage, "small", []string{"disk", "sizes"}, (*report).smallInstallation},
 	{sizingPage, "lz4", []string{"sizes"}, (*report).lz4},
 	{sizingPage, "flow", []string{"steps", "stepsdisk"}, (*report).flowCost},

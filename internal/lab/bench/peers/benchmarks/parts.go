@@ -15,7 +15,7 @@ type plan struct {
 	brief              bool
 	runs               int
 	quiet, busy        time.Duration // length of a run at a low rate, and at a high one
-	disk               int           // events
+	disk, kept         int           // events: of a growing table, and of one that is purged
 	trial, aging, hold time.Duration
 	p99                time.Duration // of a rate that holds
 	stepsHold          time.Duration // likewise for workflows, whose steps each add latency
@@ -25,14 +25,14 @@ type plan struct {
 }
 
 var fullPlan = plan{
-	runs: 3, quiet: 8 * time.Second, busy: 4 * time.Second, disk: 5000,
+	runs: 3, quiet: 8 * time.Second, busy: 4 * time.Second, disk: 5000, kept: 3000,
 	trial: 4 * time.Second, aging: 65 * time.Second, hold: 30 * time.Second, p99: 100 * time.Millisecond,
 	stepsHold: 10 * time.Second, stepsP99: 500 * time.Millisecond,
 	backlog: 40_000, flood: 100_000, floodLength: 10 * time.Second,
 }
 
 var briefPlan = plan{
-	brief: true, runs: 1, quiet: time.Second, busy: time.Second, disk: 100,
+	brief: true, runs: 1, quiet: time.Second, busy: time.Second, disk: 100, kept: 100,
 	aging: time.Second, hold: time.Second, p99: 800 * time.Millisecond,
 	stepsHold: time.Second, stepsP99: 500 * time.Millisecond,
 	backlog: 2000, flood: 5000, floodLength: time.Second,
@@ -54,7 +54,7 @@ func (p plan) parts() []part {
 		}
 		parts = append(parts, p.inTurn(l.part, l.contenders(), length))
 	}
-	parts = append(parts, p.diskOfSamples("disk", diskSamples), p.diskOfSamples("sizes", sizeSamples()))
+	parts = append(parts, p.diskOfSamples("disk", diskSamples), p.diskOfSamples("sizes", sizeSamples()), p.lean())
 	parts = append(parts, p.ofWorkflows()...)
 	parts = append(parts, p.chart(), p.highest())
 	for _, b := range backlogs {

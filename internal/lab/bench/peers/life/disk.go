@@ -11,6 +11,9 @@ import (
 
 // compareDisk measures the space that each contender's handled events take.
 func compareDisk(ctx context.Context, s settings) ([]result, error) {
+	if s.turnovers > 0 {
+		return measureEach(ctx, s, "disk", s.disk, (*measurement).turnover)
+	}
 	return measureEach(ctx, s, "disk", s.disk, (*measurement).growth)
 }
 

@@ -27,6 +27,8 @@
 //	:4000     the payload's size in bytes, 300 by default
 //	@40ms     the relay's Gather, or River's FetchCooldown
 //	@default  River with its own defaults, in place of the flags -river-*
+//	+per-copy each subscriber's copy keeps its payload; otherwise the outbox keeps it once
+//	+keys     each published event has an idempotency key with a random UUID
 //	+lz4      Postgres compresses with lz4
 //	=200      the rate
 //
@@ -52,6 +54,7 @@
 //
 // With -disk, the database is vacuumed after each second of load, until -events have been handled.
 // The figures are the growth of the library's tables with their indexes, less empty pages, and of the files of NATS.
+// With -turnovers, the oldest events are deleted as new ones come, and the figures are the tables' size at the end.
 //
 // # The highest rate
 //

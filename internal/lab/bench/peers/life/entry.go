@@ -41,6 +41,8 @@ type entry struct {
 	payload int           // bytes
 	wait    time.Duration // replaces -gather or -river-cooldown, unless it is 0
 	untuned bool          // River has its defaults
+	perCopy bool          // each subscriber's copy keeps its payload
+	keys    bool          // each event has an idempotency key
 	lz4     bool
 	rate    int
 }
@@ -63,11 +65,16 @@ func parseEntries(flag, list string, rate int) ([]entry, error) {
 func parseEntry(item string, rate int) (_ entry, err error) {
 	name, number, hasRate := strings.Cut(item, "=")
 	base, lz4 := strings.CutSuffix(name, "+lz4")
+	base, keys := strings.CutSuffix(base, "+keys")
+	base, perCopy := strings.CutSuffix(base, "+per-copy")
 	base, wait, hasWait := strings.Cut(base, "@")
 	base, size, hasSize := strings.Cut(base, ":")
-	e := entry{kind: kinds[base], name: name, payload: usualPayload, lz4: lz4, rate: rate}
+	e := entry{kind: kinds[base], name: name, payload: usualPayload, perCopy: perCopy, keys: keys, lz4: lz4, rate: rate}
 	if e.build == nil {
 		return e, fmt.Errorf("the name must be one of %v, not %q", slices.Sorted(maps.Keys(kinds)), base)
+	}
+	if (keys || perCopy) && !strings.HasPrefix(base, "topic") {
+		return e, fmt.Errorf("only a topic takes +per-copy and +keys, not %s", base)
 	}
 	if hasSize {
 		e.payload, err = strconv.Atoi(size)
@@ -108,6 +115,8 @@ func parseWait(text string) (time.Duration, error) {
 // apply returns the settings with which the entry runs.
 func (e entry) apply(s settings) settings {
 	s.subscribers = e.subscribers
+	s.perCopy = e.perCopy
+	s.keys = e.keys
 	if e.wait != 0 {
 		s.gather = e.wait
 		s.river.cooldown = e.wait

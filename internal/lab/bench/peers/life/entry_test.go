@@ -21,7 +21,7 @@ func TestRiverWithDefaultsIsNotTuned(t *testing.T) {
 }
 
 func TestEntryRefusesASettingThatItsLibraryLacks(t *testing.T) {
-	for _, item := range []string{"topic@default", "river@off", "floor@1ms", "saga@1ms", "dbos@default", "topic+zstd"} {
+	for _, item := range []string{"topic@default", "river@off", "floor@1ms", "saga@1ms", "dbos@default", "topic+zstd", "river+keys"} {
 		if _, err := parseEntry(item, 20); err == nil {
 			t.Errorf("%s: got no error", item)
 		}

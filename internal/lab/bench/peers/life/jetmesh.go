@@ -7,12 +7,15 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/defaults"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -51,7 +54,12 @@ func newTopic(ctx context.Context, on *servers, s settings) (contender, error) {
 		subs[i].Concurrency = s.concurrency()
 	}
 	return newJetmesh(ctx, on, s, subs, func(ctx context.Context, tx pgx.Tx, o order) error {
-		return outbox.Publish(ctx, tx, placed, strconv.Itoa(o.Number), o)
+		e := placed.New(strconv.Itoa(o.Number), o)
+		if s.keys {
+			e.IdempotencyKey = "order-placed:" + uuid.NewString()
+		}
+		_, err := outbox.New(nil).Publish(ctx, tx, e)
+		return err
 	})
 }
 
@@ -90,6 +98,11 @@ func migrateOutbox(ctx context.Context, on *servers) error {
 func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscription, send func(context.Context, pgx.Tx, order) error) (contender, error) {
 	if err := migrateOutbox(ctx, on); err != nil {
 		return contender{}, err
+	}
+	if !s.perCopy {
+		if err := sharedpayload.Begin(ctx, readcommitted.DB{Pool: on.library}, outbox.DefaultSchema); err != nil {
+			return contender{}, err
+		}
 	}
 	if err := on.startNATS(ctx); err != nil {
 		return contender{}, err

@@ -27,7 +27,9 @@ type settings struct {
 	rates, output, profiles string
 	trial, aging, hold      time.Duration
 	gather, maxP99          time.Duration
-	subscribers             int // set for each contender
+	subscribers             int  // set for each contender
+	perCopy, keys           bool // likewise
+	turnovers               int
 	writers, handlers       int
 	river                   riverSettings
 	batchSize               int
@@ -46,6 +48,7 @@ func main() {
 	flag.StringVar(&s.purging, "purging", "", "run just these contenders, each for -aging and then -runs times, such as topic:4000,river:4000")
 	flag.StringVar(&s.disk, "disk", "", "run just these contenders, and measure their disk space after a vacuum")
 	flag.IntVar(&s.events, "events", 5000, "the least number of events over which -disk measures")
+	flag.IntVar(&s.turnovers, "turnovers", 0, "with -disk: keep only -events, and measure after purges have replaced them this often")
 	flag.Func("gather", "the relay's Gather: off, or 1ms to 100ms (default 10ms)", func(text string) (err error) {
 		s.gather, err = parseWait(text)
 		return err
@@ -123,6 +126,7 @@ func (s settings) check() error {
 	check(s.length >= time.Second && s.length <= time.Hour, "length", "between 1s and 1h", s.length)
 	check(s.maxP99 > 0, "p99", "positive", s.maxP99)
 	check(s.runs >= 1, "runs", "at least 1", s.runs)
+	check(s.turnovers >= 0, "turnovers", "at least 0", s.turnovers)
 	check(s.events >= 1, "events", "at least 1", s.events)
 	check(arrivalsByName[s.arrivals] != nil, "arrivals", "even or random", s.arrivals)
 	check(s.aging >= 0 && s.aging <= time.Hour, "aging", "between 0 and 1h", s.aging)
