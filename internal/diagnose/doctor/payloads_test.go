@@ -15,6 +15,7 @@ import (
 func TestKeepingPayloadsOnceIsSuggestedAndWatched(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
+	p.serve()()
 	const check = "outbox.payloads"
 	// 15,000 handled copies of 300 bytes take 9 MB for their payloads, at a fillfactor of 50.
 	p.exec(`insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, position, ordinal, numbered_at)

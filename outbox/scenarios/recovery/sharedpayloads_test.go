@@ -40,7 +40,7 @@ func TestRepairSendsCopiesWhosePayloadsAreKeptOnce(t *testing.T) {
 	})
 }
 
-func TestHandledCopyOfAnotherPayloadIsNoVanishedEventWrittenAgain(t *testing.T) {
+func TestVanishedEventIsComparedWithAPayloadThatIsKeptOnce(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		keepPayloadsOnce(s.t, s.billing)
 		began := time.Now()
@@ -50,12 +50,13 @@ func TestHandledCopyOfAnotherPayloadIsNoVanishedEventWrittenAgain(t *testing.T) 
 		exec(s.t, s.billing, `select mesh.publish('invoice.issued', 'invoice', '1', '1', idempotency_key => 'invoice:1')`)
 		s.billing.AwaitCount(outbox.StatusDispatched, 1)
 		stopRelay()
-		exec(s.t, s.billing, `update mesh.outbox set id = gen_random_uuid()`) // the row now stands for a later event with that key
-		if got := s.vanished(began); got.Count != 0 {
+		// The rows now stand for a later event with that key.
+		exec(s.t, s.billing, `update mesh.topic_event set id = gen_random_uuid(); update mesh.outbox set id = (select id from mesh.topic_event)`)
+		if got := s.vanished(began); got.WrittenAgain != 1 || scan[int](s.t, s.billing, countEmptied) != 1 {
 			s.t.Errorf("with the same payload: got %+v, want the event written again", got)
 		}
-		exec(s.t, s.billing, `update mesh.topic_event set payload = '2'`)
-		if got := s.vanished(began); got.Count != 1 || got.Events[0].KeyReusedBy == "" {
+		exec(s.t, s.billing, `alter table mesh.topic_event disable trigger user; update mesh.topic_event set payload = '2'`)
+		if got := s.vanished(began); got.KeysReused != 1 {
 			s.t.Errorf("with another payload: got %+v, want a reused key", got)
 		}
 	})
