@@ -26,8 +26,8 @@ const (
 // IsOnce is the SQL condition that the outbox's mode is [Once].
 const IsOnce = `(select keep_payloads is not distinct from '` + string(Once) + `' from {{schema}}.meta)`
 
-// OfRow is the SQL expression for the payload of outbox row o. It needs a grant on the log. It is null only if an
-// erasure has reached the log and not yet the copy, or if somebody has truncated the log.
+// OfRow is the SQL expression for the payload of outbox row o. It needs a grant on the log. It is null only if the copy
+// was made during its event's erasure, which then fails and must be repeated.
 const OfRow = `coalesce(o.payload, (select logged.payload from {{schema}}.topic_event logged
 	where logged.event_type = o.event_type and logged.position = o.log_position and logged.content_type = o.content_type))`
 
@@ -46,19 +46,21 @@ func Begin(ctx context.Context, db readcommitted.DB, s Schema) error {
 	return err
 }
 
-// returnPayloads ends the sharing of the next $2 copies after seq $1. A payload that the log has lost counts as erased.
+// returnPayloads ends the sharing of up to $3 copies among the $2 rows after seq $1. It returns their number, and the seq
+// after which to go on, or 0. If the log lacks a payload, an erasure has reached it first, and this completes that.
 const returnPayloads = `
-with next as (
-	select o.seq, ` + OfRow + ` as payload from {{schema}}.outbox o where o.seq > $1 and o.shares_payload order by o.seq limit $2::int for update of o
-),
+with looked as materialized (select seq, shares_payload from {{schema}}.outbox where seq > $1 order by seq limit $2::int),
+chosen as materialized (select seq from looked where shares_payload order by seq limit $3::int),
 returned as (
-	update {{schema}}.outbox o set shares_payload = null, payload = coalesce(next.payload, ''),
-		content_type = case when next.payload is null then '` + event.ErasedContentType + `' else o.content_type end
-	from next where o.seq = next.seq
+	update {{schema}}.outbox o set shares_payload = null, (payload, content_type, headers) = (
+		select coalesce(payload, ''), case when payload is null then '` + event.ErasedContentType + `' else o.content_type end,
+			case when payload is null then '{}' else o.headers end
+		from (select ` + OfRow + ` offset 0) found (payload))
+	where o.seq = any(array(select seq from chosen))
 )
-select count(*), coalesce(max(seq), 0) from next`
+select count(*), case when count(*) = $3::int then max(seq) else (select coalesce(max(seq), 0) from looked) end from chosen`
 
-const returnBatch = 200
+const maxLooked, maxReturned = 2000, 200
 
 // End sets the mode to [PerCopy], and gives each copy its payload back. It calls progress with the number of copies so
 // far. After an error, the mode is [Returning] until a later call finishes.
@@ -74,12 +76,12 @@ func End(ctx context.Context, db readcommitted.DB, s Schema, progress func(copie
 	for after, total := int64(0), int64(0); ; {
 		var copies, last int64
 		err := yielding(ctx, db, func(b *pgx.Batch) {
-			b.Queue(s.SQL(returnPayloads), after, returnBatch).QueryRow(func(row pgx.Row) error { return row.Scan(&copies, &last) })
+			b.Queue(s.SQL(returnPayloads), after, maxLooked, maxReturned).QueryRow(func(row pgx.Row) error { return row.Scan(&copies, &last) })
 		})
 		if err != nil {
 			return fmt.Errorf("return payloads to their copies: %w", err)
 		}
-		if copies == 0 {
+		if last == 0 {
 			break
 		}
 		after = last
@@ -98,7 +100,7 @@ func yielding(ctx context.Context, db readcommitted.DB, queue func(*pgx.Batch)) 
 	const tries, pause = 60, 300 * time.Millisecond
 	for range tries {
 		batch := readcommitted.NewBatch()
-		batch.Queue(readcommitted.InIndexOrder + `, set_config('lock_timeout', '200', true), set_config('statement_timeout', '0', true)`)
+		batch.Queue(readcommitted.InIndexOrder + `, set_config('lock_timeout', '200', true)`)
 		queue(batch)
 		if err = db.Send(ctx, batch); anydriver.SQLState(err) != pgerrcode.LockNotAvailable {
 			return err

@@ -1,6 +1,8 @@
 drop function if exists {{schema}}.reopen_copy(), {{schema}}.return_payloads() cascade;
-update {{schema}}.outbox o set payload = coalesce(
-    (select payload from {{schema}}.topic_event e where e.event_type = o.event_type and e.position = o.log_position), '')
+-- If the log lacks a payload, an erasure has reached it first.
+update {{schema}}.outbox o set (payload, content_type, headers) = (
+    select coalesce(e.payload, ''), coalesce(e.content_type, 'application/vnd.jetmesh.erased'), case when e.id is null then '{}' else o.headers end
+    from (select) one left join {{schema}}.topic_event e on e.event_type = o.event_type and e.position = o.log_position and e.content_type = o.content_type)
 where payload is null;
 alter table {{schema}}.outbox alter column payload set not null, drop constraint if exists payload_not_null, drop column if exists shares_payload;
 alter table {{schema}}.meta drop column if exists keep_payloads;

@@ -21,21 +21,26 @@ create trigger reopen_copy after update of status on {{schema}}.outbox for each 
     when (new.payload is null and new.status <> 'dispatched') execute function {{schema}}.reopen_copy();
 
 -- The copies of an event that leaves the log, or changes there, take their payload back. Their ids begin with the first
--- nine bytes of the event's; see topic_copy_id.
+-- nine bytes of the event's; see topic_copy_id. The short lock timeout makes this yield where the relay would deadlock.
 create or replace function {{schema}}.return_payloads() returns trigger language plpgsql security definer
-set search_path = pg_catalog, pg_temp set enable_seqscan = off set enable_bitmapscan = off set enable_hashjoin = off set enable_mergejoin = off set jit = off as $$
+set search_path = pg_catalog, pg_temp set enable_seqscan = off set enable_bitmapscan = off set jit = off set lock_timeout = '500ms' as $$
+declare
+    copy record;
 begin
     if tg_relid <> '{{schema}}.topic_event'::regclass or (select keep_payloads from {{schema}}.meta) is null then
         return null;
     end if;
-    execute format($return$
-        update {{schema}}.outbox o set shares_payload = null, payload = coalesce(o.payload, e.payload)
-        from %s e, lateral (
-            select id from {{schema}}.outbox c
-            where c.id between (left(e.id::text, 21) || '00-000000000000')::uuid and (left(e.id::text, 21) || 'ff-ffffffffffff')::uuid
-                and c.shares_payload and c.log_position = e.position offset 0) c
-        where o.id = c.id and substr(e.id::text, 15, 1) <> '0'
-    $return$, case tg_op when 'DELETE' then 'gone' else '(select ($1).*)' end) using old;
+    for copy in execute format($find$
+        select c.id, e.payload, e.content_type
+        from (select distinct left(id::text, 21) as prefix from %1$s e where left(id::text, 8) <> '00000000') p, lateral (
+            select id, log_position from {{schema}}.outbox
+            where id between (prefix || '00-000000000000')::uuid and (prefix || 'ff-ffffffffffff')::uuid and shares_payload offset 0) c
+        join %1$s e on e.position = c.log_position
+    $find$, case tg_op when 'DELETE' then 'gone' when 'UPDATE' then '(select ($1).*)' else '{{schema}}.topic_event' end) using old
+    loop
+        update {{schema}}.outbox o set shares_payload = null, payload = coalesce(o.payload, copy.payload)
+        where o.id = copy.id and o.content_type = copy.content_type;
+    end loop;
     return null;
 end $$;
 drop trigger if exists return_purged_payloads on {{schema}}.topic_event;
@@ -44,6 +49,8 @@ create trigger return_purged_payloads after delete on {{schema}}.topic_event ref
 drop trigger if exists return_changed_payload on {{schema}}.topic_event;
 create trigger return_changed_payload after update of payload on {{schema}}.topic_event
     for each row execute function {{schema}}.return_payloads();
+drop trigger if exists return_all_payloads on {{schema}}.topic_event;
+create trigger return_all_payloads before truncate on {{schema}}.topic_event execute function {{schema}}.return_payloads();
 
 do $$
 declare

@@ -23,13 +23,10 @@ type purger struct {
 	*Log
 	next  time.Time
 	types []string // event types that the current pass has yet to purge
-
-	failures int // since the last complete pass
+	// limit is the number of events for one transaction. It falls after a failure, because returning their payloads to
+	// many copies may take too long, and rises with each success.
+	limit int
 }
-
-// limit is the number of events for one transaction. It falls after a failure, because returning their payloads to
-// many copies may take too long.
-func (p *purger) limit() int { return max(maxPurged>>(3*p.failures), 1) }
 
 // step syncs the registrations, and then purges for about maxPurgeStep. It reports whether the pass has more to do.
 func (p *purger) step(ctx context.Context) (more bool, err error) {
@@ -73,15 +70,13 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if purged < p.limit() {
+		if purged < p.limit {
 			p.types = p.types[1:]
 		}
+		p.limit = min(p.limit+p.limit/8+1, maxPurged)
 		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return false, err
 		}
-	}
-	if len(p.types) == 0 {
-		p.failures = 0
 	}
 	return len(p.types) > 0, nil
 }
@@ -129,11 +124,11 @@ func (p *purger) purge(ctx context.Context, eventType string) (purged int, err e
 	// Commit asynchronously, because the purge locks the type's row in table topic, and numbering waits for that lock.
 	// If a crash loses the commit, a later pass repeats the purge.
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-	args := append([]any{p.Retention.Seconds(), eventType, p.limit(), p.session.ClockOffset().Seconds()}, p.purgedAfterArgs()...)
+	args := append([]any{p.Retention.Seconds(), eventType, p.limit, p.session.ClockOffset().Seconds()}, p.purgedAfterArgs()...)
 	p.queue(batch, purgeType, args, []any{&purged, nil}, nil)
 	batch.Queue(p.Schema.SQL(notePurged), eventType)
 	if err := p.commit(ctx, batch); err != nil {
-		p.failures++
+		p.limit = max(p.limit/8, 1)
 		return 0, fmt.Errorf("purge events of type %s: %w", eventType, err)
 	}
 	p.Metrics.purged.Add(int64(purged))

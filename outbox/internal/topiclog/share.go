@@ -10,11 +10,11 @@ import (
 // sharesPayload returns the SQL expression for column shares_payload of a new copy of event e. The parameters from $n on
 // are [Log.shareArgs].
 //
-// A copy shares only if the log should outlast it, because returning a payload costs more than keeping it. An id without
-// a version may be a counter, by whose prefix no trigger could find the copies quickly.
+// A copy shares only if the log should outlast it, because returning a payload costs more than keeping it. An id that
+// begins with zeros is a counter, by whose prefix no trigger could find the copies quickly.
 func sharesPayload(n int) string {
 	return fmt.Sprintf(`case when %s and e.numbered_at > $%d::timestamptz and (e.event_type = any($%d::text[])) is true <> $%d::bool
-		and substr(e.id::text, 15, 1) <> '0' then true end`, sharedpayload.IsOnce, n, n+1, n+2)
+		and left(e.id::text, 8) <> '00000000' then true end`, sharedpayload.IsOnce, n, n+1, n+2)
 }
 
 func (l *Log) shareArgs() []any {

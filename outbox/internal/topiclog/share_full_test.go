@@ -183,6 +183,7 @@ func TestLargeSharedPayloadsAreSentAgainWhole(t *testing.T) {
 func TestCopiesGetTheirPayloadsBackFromTheLog(t *testing.T) {
 	for name, change := range map[string]string{
 		"deleted":           `delete from mesh.topic_event`,
+		"truncated":         `truncate mesh.topic_event`,
 		"erased":            `update mesh.topic_event set payload = '', content_type = '` + mesh.ErasedContentType + `'`,
 		"lowered retention": `update mesh.topic_event set numbered_at = now() - interval '2 min'; update mesh.topic set retention = '1 min'`,
 		"migrated down":     "",
@@ -216,6 +217,26 @@ func TestSuccessDuringAPurgeOfTheLogKeepsItsPayload(t *testing.T) {
 	}))
 	e.AwaitCount(outbox.StatusDispatched, 1)
 	await(e, "1", ownPayloads)
+}
+
+// A copy that is made during an erasure escapes the trigger. One that is erased without its log keeps its mark.
+func TestHalfErasedEventIsNeitherSentEmptyNorRevived(t *testing.T) {
+	e, ctx := newSharingEnv(t), t.Context()
+	e.handleThree()
+	const erased = `content_type = '` + mesh.ErasedContentType + `'`
+	e.exec(e.Pool, `alter table mesh.topic_event disable trigger user;
+		update mesh.outbox set content_type = 'text/plain' where log_position = 1;
+		update mesh.topic_event set payload = '', `+erased+` where position = 1;
+		update mesh.outbox set `+erased+` where log_position = 2;
+		alter table mesh.topic_event enable trigger user;
+		delete from mesh.topic_event`)
+	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	if err != nil || done.Published != 1 || done.Missing != 2 {
+		t.Errorf("the refill: got %+v, %v; want only the third event", done, err)
+	}
+	await(e, "3", ownPayloads)
+	e.check(sharedpayload.End(ctx, readcommitted.DB{Pool: e.Pool}, outbox.DefaultSchema, func(int64) {}))
+	await(e, 2, `select count(*) from mesh.outbox where payload = '' and headers = '{}' and `+erased)
 }
 
 func TestLogOutlastsTheCopiesByAnHour(t *testing.T) {

@@ -37,7 +37,7 @@ type registrations struct {
 
 // syncLoop syncs the subscribers, stores the report, and purges.
 func (l *Log) syncLoop(ctx context.Context) {
-	purger := purger{Log: l}
+	purger := purger{Log: l, limit: maxPurged}
 	interval := min(max(l.PollInterval, minSyncInterval), maxSyncInterval)
 	for ctx.Err() == nil {
 		l.logFailure(ctx, "report", l.report(ctx))

@@ -51,7 +51,7 @@ It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. Run
 }
 
 const unseenPrograms = "This command cannot see every program. It misses those that only write or read events, standby relays, " +
-	"stopped services, scripts, and other copies of jetmesh."
+	"an admin server beside a newer one, stopped services, scripts, and other copies of jetmesh."
 
 func keepPayloadsOnce(ctx context.Context, cmd *cobra.Command, op outbox.Operator) error {
 	if err := refuseOlderProcesses(ctx, op); err != nil {
