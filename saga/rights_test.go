@@ -50,8 +50,8 @@ func TestDocumentedGrantsSuffice(t *testing.T) {
 	w.exec(`select setval('mesh.outbox_seq_seq', 1, false)`)
 	event := meshtest.Event("parcels")
 	event.IdempotencyKey = "new"
-	if err := outbox.InTx(t.Context(), pool, func(tx pgx.Tx) error {
-		_, err := outbox.Write(t.Context(), tx, event)
+	if err := outbox.New(pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+		_, err := outbox.New(nil).Write(t.Context(), tx, event)
 		return err
 	}); err == nil || !strings.Contains(err.Error(), "sequence of mesh.outbox was reset") {
 		t.Errorf("a write with a colliding sequence number: %v, want an error that the sequence was reset", err)
@@ -59,10 +59,10 @@ func TestDocumentedGrantsSuffice(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to set the sequence right", func() bool { return query[int](w, `select last_value::int from mesh.outbox_seq_seq`) > 3 })
 	env.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("parcels", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
-	var written outbox.Written
+	var written []outbox.Written
 	for range 2 { // the second one finds the first
-		err := outbox.InTx(t.Context(), pool, func(tx pgx.Tx) (err error) {
-			written, err = outbox.Write(t.Context(), tx, mesh.Event{Consumer: "parcels", Type: "parcel.sent", AggregateType: "parcel", AggregateID: "P-1",
+		err := outbox.New(pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) (err error) {
+			written, err = outbox.New(nil).Write(t.Context(), tx, mesh.Event{Consumer: "parcels", Type: "parcel.sent", AggregateType: "parcel", AggregateID: "P-1",
 				IdempotencyKey: "sent-P-1", Payload: []byte(`{}`)})
 			return err
 		})
@@ -70,7 +70,7 @@ func TestDocumentedGrantsSuffice(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	env.AwaitStatus(written.Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(written[0].Row.ID, outbox.StatusDispatched)
 
 	x := w.executorOn(pool)
 	for fail, want := range map[string]string{"": toldOK, "rule": toldOriginal} {

@@ -46,7 +46,7 @@ func main() {
 
 	id := rand.Text()[:8]
 	m := must(mesh.New(must(mesh.Connect(os.Getenv("JETMESH_NATS_URL"))), mesh.Config{Defaults: shop.Defaults}))
-	m.Handle(mesh.On("shipping", "checkout.order-placed", func(_ context.Context, d mesh.Delivery[shop.Order]) error {
+	m.Handle(mesh.Handle(mesh.Route[shop.Order]{Consumer: "shipping", Type: "checkout.order-placed"}, func(_ context.Context, d mesh.Delivery[shop.Order]) error {
 		fmt.Println("shipping", d.Data.Count, d.Data.Item)
 		if d.Data.ID == id+"-ada" {
 			done()

@@ -9,7 +9,7 @@ import (
 
 // Subscription books the orders that were placed.
 func (s *Service) Subscription() mesh.Subscription {
-	return mesh.On(Consumer, PlacedType, s.book)
+	return mesh.Handle(mesh.Route[Order]{Consumer: Consumer, Type: PlacedType}, s.book)
 }
 
 // book is called at least once for each order. The primary key makes it exactly one

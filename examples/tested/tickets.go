@@ -60,5 +60,5 @@ func Sell(ctx context.Context, x *saga.Executor, t Ticket) error {
 
 // Mail sends each sold ticket to its buyer.
 func Mail(send func(Ticket) error) mesh.Subscription {
-	return mesh.On("mail", "ticket.sold", func(_ context.Context, d mesh.Delivery[Ticket]) error { return send(d.Data) })
+	return mesh.Handle(mesh.Route[Ticket]{Consumer: "mail", Type: "ticket.sold"}, func(_ context.Context, d mesh.Delivery[Ticket]) error { return send(d.Data) })
 }

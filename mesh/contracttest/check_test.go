@@ -52,7 +52,7 @@ func writes(w ...contracttest.Writer) contracttest.Service {
 func publishes[T any]() contracttest.Service { return writes(mesh.Topic[T]{Type: "order.placed"}) }
 
 func reads[T any](p mesh.Payloads) contracttest.Service {
-	s := mesh.On("loyalty", "order.placed", func(context.Context, mesh.Delivery[T]) error { return nil })
+	s := mesh.Handle(mesh.Route[T]{Consumer: "loyalty", Type: "order.placed"}, func(context.Context, mesh.Delivery[T]) error { return nil })
 	s.Payloads = p
 	return contracttest.Service{Name: "shop", Handles: []mesh.Subscription{s}}
 }

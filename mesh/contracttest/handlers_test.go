@@ -38,8 +38,8 @@ func TestEveryKindOfHandlerIsInTheFile(t *testing.T) {
 		flow.Await[order](mesh.Topic[order]{Type: "order.seen"}),
 	}}
 	f, err := shape.ParseFile(content(t, commit(t, contracttest.Service{Name: "shop", Writes: []contracttest.Writer{binary}, Handles: []mesh.Subscription{
-		outbox.Subscribe(db, "loyalty", placed, mesh.FromNow, inTx),
-		mesh.Tap("stats", mesh.On("loyalty", "order.placed", handle)),
+		outbox.Handle(outbox.New(db), placed.Subscriber("loyalty", mesh.FromNow), inTx),
+		mesh.Tap("stats", mesh.Handle(mesh.Route[order]{Consumer: "loyalty", Type: "order.placed"}, handle)),
 		mesh.Handle(binary.For("packing"), handle),
 		mesh.Handle(mesh.RawRoute("archive", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
 		flow.New(outbox.New(db), checkout).Subscription(),

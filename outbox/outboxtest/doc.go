@@ -4,8 +4,8 @@
 //
 //	func TestReceipt(t *testing.T) {
 //		env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.8"}})
-//		env.Handle(mesh.On("mail", "order.placed", sendReceipt))
-//		id := env.Write(orderPlaced)
+//		env.Handle(mesh.Handle(OrderPlaced.For("mail"), sendReceipt))
+//		id := env.Write(OrderPlaced.For("mail").New(order.ID, order))
 //		env.Settle()
 //		env.RequireHandled(id)
 //	}

@@ -71,7 +71,7 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 	// An event of the same action has the same key.
 	event := meshtest.Event("orders")
 	event.IdempotencyKey = "committed"
-	if w, err := outbox.Write(ctx, tx, event); err != nil || w.Existed {
+	if w, err := outbox.New(nil).Write(ctx, tx, event); err != nil || w[0].Existed {
 		t.Fatalf("Write = %+v, %v; want a new event", w, err)
 	}
 	first, err := command.EnqueueTx(ctx, tx, c)

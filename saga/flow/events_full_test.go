@@ -186,7 +186,7 @@ func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
 
 	other.Write(answer("reply", flowstate.TypeReplied, w.row("reply").Steps[0].Key, `"R"`))
 	other.skip(op, flowstate.TypeReplied)
-	other.check(other.inTx(func(tx pgx.Tx) error { return outbox.Publish(t.Context(), tx, cardTried, "event", "paid") }))
+	other.commitPublished(cardTried.New("event", "paid"))
 	event := other.skip(op, cardTried.Type)
 	w.handleWithLate(def)
 	other.awaitRows("mesh.outbox where event_type = 'flow.skipped' and status = 'dispatched'", 2)
@@ -228,7 +228,7 @@ func TestSkipTellsNoConsumerThatIsOnlyNamedLikeAFlow(t *testing.T) {
 	m, stop := w.Handle(mesh.Handle(cardTried.Subscriber("flow-meter", mesh.FromOldest), func(context.Context, mesh.Delivery[string]) error { return nil }))
 	w.tryCard("A", "paid")
 	stop()
-	w.check(w.inTx(func(tx pgx.Tx) error { return outbox.Publish(t.Context(), tx, cardTried, "A", "paid") }))
+	w.commitPublished(cardTried.New("A", "paid"))
 	w.skip(outbox.Operator{DB: w.Pool, Mesh: m}, cardTried.Type)
 	w.wantCount("mesh.outbox", 2)
 }

@@ -29,7 +29,7 @@ func TestDeadlineIsPostponedWhileTheDatabaseFails(t *testing.T) {
 				create function fail() returns trigger language plpgsql as $$ begin perform nextval('faults'); raise disk_full; end $$;
 				create trigger fail before insert or update on mesh.` + table + ` execute function fail()`)
 			sub := def.Subscription(w.Pool)
-			sub.MaxRetries = mesh.NoRetries
+			sub.MaxAttempts = 1
 			w.Handle(sub)
 			w.fire("A")
 			meshtest.Await(t, "a second delivery", func() bool { return query[int](w, `select last_value from faults`) >= 2 })

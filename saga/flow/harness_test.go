@@ -105,7 +105,16 @@ func query[T any](w *world, statement string, args ...any) (v T) {
 	return v
 }
 
-func (w *world) inTx(fn func(pgx.Tx) error) error { return outbox.InTx(w.Context(), w.Pool, fn) }
+func (w *world) inTx(fn func(pgx.Tx) error) error {
+	return outbox.New(w.Pool).InTx(w.Context(), func(_ context.Context, tx pgx.Tx) error { return fn(tx) })
+}
+
+func (w *world) commitPublished(e mesh.Event) {
+	w.check(w.inTx(func(tx pgx.Tx) error {
+		_, err := outbox.New(nil).Publish(w.Context(), tx, e)
+		return err
+	}))
+}
 
 // participants leave an effect for each request and undo. The bank refuses the item "dear", after its effect.
 func (w *world) participants() []mesh.Subscription {
@@ -135,7 +144,7 @@ func (w *world) start(def flow.Definition[order], id, item string) {
 
 func (w *world) ship(id string) {
 	w.t.Helper()
-	w.check(w.inTx(func(tx pgx.Tx) error { return outbox.Publish(w.Context(), tx, shipped, id, parcel{"T"}) }))
+	w.commitPublished(shipped.New(id, parcel{"T"}))
 }
 
 func (w *world) row(id string) flowstore.Row {

@@ -25,7 +25,7 @@ import (
 func TestFlowSharesTheTraceIDOfItsTransaction(t *testing.T) {
 	w := newWorld(t)
 	ctx, def := w.Context(), define(reserveStep)
-	write := func(tx pgx.Tx) error { _, err := outbox.Write(ctx, tx, meshtest.Event("mail")); return err }
+	write := func(tx pgx.Tx) error { _, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("mail")); return err }
 	enqueue := func(tx pgx.Tx) error {
 		_, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "bank", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte(`{}`)})
 		return err

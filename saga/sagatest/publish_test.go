@@ -26,7 +26,7 @@ func TestAggregatePublishesOnlyIfItsSagaCommits(t *testing.T) {
 		Forward:    func(context.Context, saga.Key, *sale, charge) (int, error) { charges++; return 1, nil },
 		Compensate: func(context.Context, saga.Key, charge, *int) error { return nil },
 	}}})
-	env.Handle(mesh.Subscribe("stats", sold, mesh.FromOldest, func(context.Context, mesh.Delivery[string]) error { return nil }))
+	env.Handle(mesh.Handle(sold.Subscriber("stats", mesh.FromOldest), func(context.Context, mesh.Delivery[string]) error { return nil }))
 	sell := func(data string, saveErr error, more func(*sale)) error {
 		return saga.Execute(t.Context(), sagas.Executor, saga.Work[*sale]{
 			Aggregate: &sale{},

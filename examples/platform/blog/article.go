@@ -47,7 +47,7 @@ type StatusChange struct {
 
 // SetStatus changes an article and writes the event. If nothing would change, nothing happens.
 func (s *Service) SetStatus(ctx context.Context, c StatusChange) error {
-	return outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	return outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		e := ArticleStatusChanged{ArticleID: c.ArticleID, CurrentStatus: c.Status}
 		var unchanged bool
 		err := tx.QueryRow(ctx, `

@@ -36,7 +36,7 @@ type Service struct {
 
 // Subscriptions is the bridge to the listeners.
 func (s *Service) Subscriptions() []mesh.Subscription {
-	return []mesh.Subscription{outbox.Subscribe(s.DB, "blog-article-status", ArticleTopic, mesh.FromOldest, s.OnArticle.Tell)}
+	return []mesh.Subscription{outbox.Handle(outbox.New(s.DB), ArticleTopic.Subscriber("blog-article-status", mesh.FromOldest), s.OnArticle.Tell)}
 }
 
 // Commands are the handlers of compensation commands.

@@ -71,7 +71,7 @@ func (s *Service) Receive(ctx context.Context, provider, signature string, body 
 		provider, body, outcome).Scan(&log); failed != nil || outcome != "received" {
 		return outcome, errors.Join(err, failed)
 	}
-	err = outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	err = outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if outcome, err = s.process(ctx, tx, log, provider, c); err != nil {
 			return err
 		}
@@ -110,6 +110,6 @@ func (s *Service) process(ctx context.Context, tx pgx.Tx, log, provider string, 
 	// A repeated callback has the same facts, hence the same event.
 	facts := sha256.Sum256([]byte(strings.Join([]string{provider, c.OutTradeNo, c.TransactionID, c.TradeStatus}, "\n")))
 	event.IdempotencyKey = mesh.Keyf("cashier-payment:callback:%s:%x", c.EventType, facts)
-	_, err = outbox.Write(ctx, tx, event)
+	_, err = outbox.New(nil).Write(ctx, tx, event)
 	return outcome, err
 }

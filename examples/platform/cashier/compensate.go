@@ -90,7 +90,7 @@ func (s *Service) sync(ctx context.Context, o Order) (settled bool, err error) {
 	if err != nil || trade.Status != "success" {
 		return false, err
 	}
-	err = outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	err = outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		o, err := Lock(ctx, tx, o.ID)
 		if err != nil {
 			return err

@@ -155,17 +155,19 @@ type points struct {
 // topUp redeems a voucher. It earns points at a service that is still being written.
 func (d *Demo) topUp(ctx context.Context, r *rand.Rand) error {
 	voucher, user := d.number("V"), pick(r, people)
-	return outbox.InTx(ctx, d.cfg.DB, func(tx pgx.Tx) error {
+	box := outbox.New(d.cfg.DB)
+	return box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		_, _, err := money.MoveIn(ctx, tx, money.Movement{IdempotencyKey: "voucher:" + voucher, UserID: user, AssetCode: "EUR",
 			LedgerType: "credit", BusinessSource: "voucher", Operator: "customer", AmountDelta: 1000 * (1 + r.Int64N(5)), RateSnapshot: "1"})
 		if err != nil {
 			return err
 		}
 		earned := pointsEarned.For("loyalty").New(voucher, points{UserID: user, Points: 10})
-		if _, err := outbox.Write(ctx, tx, earned); err != nil {
+		if _, err := box.Write(ctx, tx, earned); err != nil {
 			return err
 		}
-		return outbox.Publish(ctx, tx, voucherRedeemed, voucher, redemption{UserID: user})
+		_, err = box.Publish(ctx, tx, voucherRedeemed.New(voucher, redemption{UserID: user}))
+		return err
 	})
 }
 

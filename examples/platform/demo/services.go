@@ -23,10 +23,10 @@ import (
 // services are the handlers of those who are not on the platform. They subscribe to its topics, and it knows none of them.
 func (d *Demo) services() []mesh.Subscription {
 	// Mail starts from now: nobody wants a letter about last week's order.
-	orderMail := mesh.Subscribe("mail", mall.OrderTopic, mesh.FromNow, func(ctx context.Context, e mesh.Delivery[mall.OrderStatusChanged]) error {
+	orderMail := mesh.Handle(mall.OrderTopic.Subscriber("mail", mesh.FromNow), func(ctx context.Context, e mesh.Delivery[mall.OrderStatusChanged]) error {
 		return d.mail(ctx, letter{e.Data.UserID + "@example.com", "Your order " + e.Data.OrderNo + " is " + e.Data.CurrentStatus})
 	})
-	returnMail := mesh.Subscribe("mail", mall.AfterSaleTopic, mesh.FromNow, func(ctx context.Context, e mesh.Delivery[mall.AfterSaleStatusChanged]) error {
+	returnMail := mesh.Handle(mall.AfterSaleTopic.Subscriber("mail", mesh.FromNow), func(ctx context.Context, e mesh.Delivery[mall.AfterSaleStatusChanged]) error {
 		return d.mail(ctx, letter{e.Data.UserID + "@example.com", "Your return " + e.Data.AfterSaleNo + " is " + e.Data.CurrentStatus})
 	})
 	for _, mail := range []*mesh.Subscription{&orderMail, &returnMail} {
@@ -34,14 +34,14 @@ func (d *Demo) services() []mesh.Subscription {
 		mail.MaxAttempts = 4
 	}
 
-	search := mesh.Subscribe("search-index", blog.ArticleTopic, mesh.FromOldest, func(ctx context.Context, _ mesh.Delivery[blog.ArticleStatusChanged]) error {
+	search := mesh.Handle(blog.ArticleTopic.Subscriber("search-index", mesh.FromOldest), func(ctx context.Context, _ mesh.Delivery[blog.ArticleStatusChanged]) error {
 		return d.work(ctx, 2)
 	})
 	search.Title = "finds articles"
 	search.Concurrency = 2
 
 	// Bookings of one account must come in their order: while one fails, those behind it wait.
-	accounting := mesh.Subscribe("bookkeeping", money.LedgerTopic, mesh.FromOldest, func(_ context.Context, _ mesh.Delivery[money.Entry]) error {
+	accounting := mesh.Handle(money.LedgerTopic.Subscriber("bookkeeping", mesh.FromOldest), func(_ context.Context, _ mesh.Delivery[money.Entry]) error {
 		if d.world.ledgerClosed.Load() {
 			return errors.New("the books are closed until the month's report is out")
 		}
@@ -51,7 +51,7 @@ func (d *Demo) services() []mesh.Subscription {
 	accounting.Ordered = true
 	accounting.MaxAttempts = 100
 
-	parcels := mesh.On("shipping", "checkout.order-placed", func(context.Context, mesh.Delivery[shop.Order]) error { return nil })
+	parcels := mesh.Handle(mesh.Route[shop.Order]{Consumer: "shipping", Type: "checkout.order-placed"}, func(context.Context, mesh.Delivery[shop.Order]) error { return nil })
 	return []mesh.Subscription{orderMail, returnMail, search, accounting, parcels}
 }
 

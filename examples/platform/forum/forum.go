@@ -52,7 +52,8 @@ type Service struct {
 
 // Subscriptions is the bridge to the listeners.
 func (s *Service) Subscriptions() []mesh.Subscription {
-	return []mesh.Subscription{outbox.Once(s.DB, "forum-report-status", "forum.report.status-changed", s.OnReport.Tell)}
+	route := mesh.Route[ReportStatusChanged]{Consumer: "forum-report-status", Type: "forum.report.status-changed"}
+	return []mesh.Subscription{outbox.Handle(outbox.New(s.DB), route, s.OnReport.Tell)}
 }
 
 // Commands are the handlers of compensation commands.
@@ -85,7 +86,7 @@ type Decision struct {
 
 // Decide changes a report's status. If it has that status already, nothing happens.
 func (s *Service) Decide(ctx context.Context, d Decision) error {
-	return outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	return outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		e := ReportStatusChanged{ReportID: d.ReportID, CurrentStatus: d.Status, OperatorUserID: d.OperatorID}
 		err := tx.QueryRow(ctx, `select reporter, target_type, target_id, status, version from forum.report where id = $1 for update`, d.ReportID).Scan(
 			&e.Reporter, &e.TargetType, &e.TargetID, &e.PreviousStatus, &e.Version)
@@ -114,7 +115,7 @@ func WriteEvent(ctx context.Context, tx pgx.Tx, e ReportStatusChanged) error {
 	if err != nil {
 		return err
 	}
-	_, err = outbox.Write(ctx, tx, mesh.Event{
+	_, err = outbox.New(nil).Write(ctx, tx, mesh.Event{
 		Consumer: "forum-report-status", Type: "forum.report.status-changed", AggregateType: "forum-report", AggregateID: e.ReportID,
 		IdempotencyKey: mesh.Keyf("forum-report:status:%s:%s:%s:%s:v%d", e.ReportID, e.PreviousStatus, e.CurrentStatus, e.OperatorUserID, e.Version),
 		Headers:        map[string]string{"module": "forum", "sourceType": "forum.report.status", "sourceId": e.ReportID, "occurredAt": e.OccurredAt.Format(time.RFC3339Nano)},

@@ -70,7 +70,7 @@ func (s *Service) SendBack(ctx context.Context, afterSaleNo, order, reason, rema
 	if err := mesh.ValidateKey(afterSaleNo); err != nil {
 		return a, fmt.Errorf("mall: after-sale number: %w", err)
 	}
-	err = outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	err = outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, `
 			insert into mall.after_sale (after_sale_no, order_id, user_id, cents, reason, remark)
 			select $1, id, user_id, cents, $3, $4 from mall.orders where id = $2 and status = 'paid'
@@ -97,7 +97,7 @@ func (s *Service) SendBack(ctx context.Context, afterSaleNo, order, reason, rema
 
 // Advance does a step. If it was done already, nothing happens.
 func (s *Service) Advance(ctx context.Context, id string, step Step, reason, remark string) error {
-	return outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	return outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		rows, _ := tx.Query(ctx, `select `+afterSaleColumns+` from mall.after_sale where id = $1 for update`, id)
 		a, err := pgx.CollectExactlyOneRow(rows, pgx.RowToStructByName[AfterSale])
 		if err != nil {

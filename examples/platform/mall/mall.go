@@ -50,8 +50,8 @@ type Service struct {
 // Subscriptions are the bridges: they tell the listeners of what happened, a replay included.
 func (s *Service) Subscriptions() []mesh.Subscription {
 	return []mesh.Subscription{
-		outbox.Subscribe(s.DB, "mall-order-status", OrderTopic, mesh.FromOldest, s.OnOrder.Tell),
-		outbox.Subscribe(s.DB, "mall-after-sale-status", AfterSaleTopic, mesh.FromOldest, s.OnAfterSale.Tell),
+		outbox.Handle(outbox.New(s.DB), OrderTopic.Subscriber("mall-order-status", mesh.FromOldest), s.OnOrder.Tell),
+		outbox.Handle(outbox.New(s.DB), AfterSaleTopic.Subscriber("mall-after-sale-status", mesh.FromOldest), s.OnAfterSale.Tell),
 	}
 }
 

@@ -61,7 +61,7 @@ func (s *Service) Place(ctx context.Context, orderNo, user, product string, quan
 	if err := mesh.ValidateKey(orderNo); err != nil {
 		return o, fmt.Errorf("mall: order number: %w", err)
 	}
-	err = outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	err = outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, `
 			insert into mall.orders (order_no, user_id, product_id, quantity, cents, expires_at)
 			select $1, $2, id, $4, $4 * cents, now() + $5 from mall.product where id = $3
@@ -148,7 +148,7 @@ func (s *Service) ReleaseExpired(ctx context.Context, before time.Time, limit in
 
 // locked runs fn in a transaction that nobody else can change the order in.
 func (s *Service) locked(ctx context.Context, id string, fn func(tx pgx.Tx, o Order) error) error {
-	return outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	return outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		o, err := lock(ctx, tx, id)
 		if err != nil {
 			return err

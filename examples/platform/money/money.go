@@ -56,7 +56,7 @@ type Entry struct {
 
 // Move is [MoveIn] in a transaction of its own.
 func Move(ctx context.Context, db *pgxpool.Pool, m Movement) (e Entry, applied bool, err error) {
-	err = outbox.InTx(ctx, db, func(tx pgx.Tx) error {
+	err = outbox.New(db).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		e, applied, err = MoveIn(ctx, tx, m)
 		return err
 	})

@@ -65,7 +65,7 @@ func (s *Service) Submit(ctx context.Context, t Transfer) (review string, err er
 
 // Approve settles the payment. If that was done before, it changes nothing: applied is false.
 func (s *Service) Approve(ctx context.Context, review, reviewer string) (applied bool, err error) {
-	err = outbox.InTx(ctx, s.DB, func(tx pgx.Tx) error {
+	err = outbox.New(s.DB).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		e := SettlementApplied{ReviewLog: review}
 		err := tx.QueryRow(ctx, `
 			update web3.review set status = 'approved', reviewer = case when status = 'pending' then $2 else reviewer end
@@ -112,6 +112,6 @@ func tell(ctx context.Context, tx pgx.Tx, e SettlementApplied) error {
 	if event.Payload, err = json.Marshal(e); err != nil {
 		return err
 	}
-	_, err = outbox.Write(ctx, tx, event)
+	_, err = outbox.New(nil).Write(ctx, tx, event)
 	return err
 }

@@ -228,7 +228,7 @@ func (s *shop) startService(ctx context.Context, name string, d mesh.Defaults, s
 		return err
 	}
 	for _, subscriber := range subscribers {
-		sub := outbox.Subscribe(pool, subscriber, orderPlaced, mesh.FromOldest, book)
+		sub := outbox.Handle(outbox.New(pool), orderPlaced.Subscriber(subscriber, mesh.FromOldest), book)
 		sub.Ordered = subscriber == orderedBooks
 		sub.AckWait = 5 * time.Second
 		sub.Backoff = mesh.Backoff{Base: 200 * time.Millisecond, Cap: 2 * time.Second}

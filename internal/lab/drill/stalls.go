@@ -178,7 +178,7 @@ func (d *drill) causeStalls(ctx context.Context) error {
 	defer conn.Close(ctx)
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		for _, e := range events {
-			if _, err := outbox.Write(ctx, tx, e); err != nil {
+			if _, err := outbox.New(nil).Write(ctx, tx, e); err != nil {
 				return err
 			}
 		}

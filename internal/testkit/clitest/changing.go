@@ -192,15 +192,16 @@ func (c *ChangingMesh) Subscriptions(process string, code ServiceCode) (subs []m
 	}
 	for consumer := range strings.SplitSeq(code.Consumers, ",") {
 		for _, eventType := range append([]string{"order.created"}, code.Types...) {
-			s := mesh.On(consumer, eventType, handle)
+			route := mesh.Route[Numbered]{Consumer: consumer, Type: eventType}
+			s := mesh.Handle(route, handle)
 			if code.Inbox.DB != nil {
-				s = outbox.Handle(outbox.New(code.Inbox.DB).WithSchema(code.Inbox.Schema), mesh.Route[Numbered]{Consumer: consumer, Type: eventType}, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Numbered]) error { return handle(ctx, d) })
+				s = outbox.Handle(outbox.New(code.Inbox.DB).WithSchema(code.Inbox.Schema), route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Numbered]) error { return handle(ctx, d) })
 			}
 			s.Name = code.Name
 			s.Ordered = code.Ordered
 			s.AckWait = code.AckWait
 			s.Payloads = code.Payloads
-			s.MaxRetries = 1000
+			s.MaxAttempts = 1000
 			s.Concurrency = 3
 			subs = append(subs, s)
 		}

@@ -23,7 +23,7 @@ import (
 // count handles a consumer's events once, and counts the handler's calls.
 func count(env *meshtest.Env, consumer string) *atomic.Int64 {
 	calls := new(atomic.Int64)
-	env.Handle(outbox.Once(env.Pool, consumer, "order.created", func(context.Context, pgx.Tx, mesh.Delivery[map[string]int]) error {
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.Route[map[string]int]{Consumer: consumer, Type: "order.created"}, func(context.Context, pgx.Tx, mesh.Delivery[map[string]int]) error {
 		calls.Add(1)
 		return nil
 	}))

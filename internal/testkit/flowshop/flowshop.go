@@ -93,7 +93,7 @@ func (s *Shop) Flagged(id string) string {
 func (s *Shop) start(id, payment, state, step string) (uuid string) {
 	s.tb.Helper()
 	ctx := s.tb.Context()
-	err := outbox.InTx(ctx, s.env.Pool, func(tx pgx.Tx) error {
+	err := outbox.New(s.env.Pool).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		return flow.New(outbox.New(nil), shipOrder).Start(ctx, tx, id, order{payment, Card})
 	})
 	if err != nil {

@@ -22,7 +22,7 @@ func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 	env, topic := meshtest.New(t), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 	env.Relay(outbox.RelayConfig{})
 	env.Mesh.Service = "shop"
-	m, stop := env.Handle(outbox.Subscribe(env.Pool, "loyalty-points-for-returning-customers", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+	m, stop := env.Handle(outbox.Handle(outbox.New(env.Pool), topic.Subscriber("loyalty-points-for-returning-customers", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
 	if err := m.WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 	parcel := meshtest.Event("carrier")
 	parcel.AggregateID = "O-3"
 	env.AwaitStatus(env.Write(parcel)[0].Row.ID, outbox.StatusFailed)
-	if err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+	if err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 		_, err := outbox.New(nil).Publish(t.Context(), tx, topic.New("O-3", 1), topic.New("O-4", 1))
 		return err
 	}); err != nil {

@@ -46,7 +46,7 @@ func publishOrder(t *testing.T, env *meshtest.Env, tenant string) {
 	t.Helper()
 	e := orderPlaced.New("O-9", placed{})
 	e.Headers = map[string]string{"tenant": tenant}
-	if err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+	if err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 		_, err := outbox.New(nil).Publish(t.Context(), tx, e)
 		return err
 	}); err != nil {
@@ -55,7 +55,7 @@ func publishOrder(t *testing.T, env *meshtest.Env, tenant string) {
 }
 
 func loyalty() mesh.Subscription {
-	return mesh.Subscribe("loyalty", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error { return nil })
+	return mesh.Handle(orderPlaced.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[placed]) error { return nil })
 }
 
 // everyState has events in all states. The service billing is stopped. In the service shop, prices is paused, and a

@@ -30,14 +30,15 @@ func serveTopics(t *testing.T) *server {
 	env := meshtest.New(t)
 	env.Mesh.Service = "storefront"
 	env.Handle(
-		mesh.Subscribe("loyalty", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error { return nil }),
-		mesh.Subscribe("mail", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error {
+		mesh.Handle(orderPlaced.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[placed]) error { return nil }),
+		mesh.Handle(orderPlaced.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[placed]) error {
 			return mesh.Permanent(errors.New("no such mailbox"))
 		}))
 	env.Relay(outbox.RelayConfig{})
 	err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 		viewed := mesh.Topic[placed]{Type: "order.viewed", AggregateType: "order"}
-		return errors.Join(outbox.Publish(t.Context(), tx, orderPlaced, "O-1", placed{1200}), outbox.Publish(t.Context(), tx, viewed, "O-1", placed{}))
+		_, err := outbox.New(nil).Publish(t.Context(), tx, orderPlaced.New("O-1", placed{1200}), viewed.New("O-1", placed{}))
+		return err
 	})
 	if err != nil {
 		t.Fatal(err)

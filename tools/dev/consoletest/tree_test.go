@@ -26,7 +26,7 @@ func TestTreeLeadsFromAnEventToItsEffects(t *testing.T) {
 	reminder.NotBefore = time.Now().Add(time.Hour)
 	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
 		_, err1 := outbox.New(nil).Publish(ctx, tx, invoice)
-		_, err2 := outbox.Write(ctx, tx, reminder)
+		_, err2 := outbox.New(nil).Write(ctx, tx, reminder)
 		return errors.Join(err1, err2)
 	}), mesh.Handle(mesh.Topic[[]byte]{Type: invoice.Type, Codec: mesh.Raw}.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the mail server is down"))

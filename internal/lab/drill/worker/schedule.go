@@ -41,7 +41,7 @@ func (a action) due(ctx context.Context, tx pgx.Tx) (due pgtype.Timestamptz, err
 func (w *writer) cancel(ctx context.Context, key string) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	_ = outbox.InTx(ctx, w.pool, func(tx pgx.Tx) error {
+	_ = outbox.New(w.pool).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select pg_advisory_xact_lock_shared($1)`, workload.WritersLock); err != nil {
 			return err
 		}

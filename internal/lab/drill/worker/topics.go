@@ -101,7 +101,7 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 	}
 	for _, topic := range []mesh.Topic[workload.Posting]{workload.Credited, workload.Debited} {
 		if s.Takes(topic.Type) {
-			sub := outbox.Subscribe(h.pool, string(s), topic, from, h.postOnce)
+			sub := outbox.Handle(outbox.New(h.pool), topic.Subscriber(string(s), from), h.postOnce)
 			if s.Is(workload.Now) {
 				sub = outbox.Handle(h.orm(), topic.Subscriber(string(s), from), h.postInORM)
 			} else if h.takesBatches() {

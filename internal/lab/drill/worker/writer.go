@@ -175,7 +175,7 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 		}
 	}
 	asked := false
-	err := outbox.InTx(work, w.pool, func(tx pgx.Tx) error {
+	err := outbox.New(w.pool).InTx(work, func(_ context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(work, `select pg_advisory_xact_lock_shared($1)`, workload.WritersLock); err != nil {
 			return err
 		}
@@ -238,7 +238,7 @@ func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err
 	if err != nil {
 		return "", err
 	}
-	written, err := outbox.Write(ctx, tx, mesh.Event{
+	written, err := outbox.New(nil).Write(ctx, tx, mesh.Event{
 		ID: id, Consumer: a.consumer, Type: workload.EventType,
 		AggregateType: "drill-order", AggregateID: a.aggregate, IdempotencyKey: a.idempotencyKey,
 		MaxRetries: workload.FateOf(a.consumer, id).MaxRetries(),
@@ -246,7 +246,7 @@ func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err
 		NotBefore:  due.Time,
 		Headers:    tenantHeader(a.idempotencyKey),
 	})
-	if err != nil || written.Existed {
+	if err != nil || written[0].Existed {
 		return "", err
 	}
 	_, err = tx.Exec(ctx, workload.InsertOrder, id, a.idempotencyKey, a.consumer, a.aggregate, a.n, w.name, due)
