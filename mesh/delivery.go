@@ -16,7 +16,8 @@ import (
 	"jetmesh/internal/engine/travel"
 )
 
-// A Delivery is one attempt to handle one event.
+// A Delivery is one attempt to handle one event. Most handlers read only Data. The fields of the embedded [Event], such
+// as ID, AggregateID and Headers, are listed at [jetmesh/mesh/event.Event].
 type Delivery[T any] struct {
 	Event
 	Data         T      // the payload, decoded

@@ -1,5 +1,20 @@
-// Package mesh declares events and delivers them to handlers, at least once. Package outbox writes them in a Postgres
-// transaction, and package outbox/service runs the handlers:
+// Package mesh declares events and delivers them to handlers, at least once. Package [jetmesh/outbox] writes them in a
+// Postgres transaction, and package [jetmesh/outbox/service] runs the handlers.
+//
+// Most services need only these ten names:
+//
+//   - [Topic] declares an event type and its payload.
+//   - [Event] is what you publish. [Topic.New] makes one, and [event.Event] lists its fields.
+//   - [Keyf] builds an event's idempotency key, so that a repeated action makes no second event.
+//   - [Handle] declares a handler, usually for the route that [Topic.Subscriber] returns.
+//   - [From] says where a new subscriber starts: [FromOldest], [FromNow] or [FromTime].
+//   - [Delivery] is what a handler gets: the event and its decoded payload.
+//   - [Subscription] is what Handle returns. Its fields set retries, concurrency and order.
+//   - [Permanent] marks a handler's error as not worth a retry.
+//   - [Postpone] makes an event wait without counting an attempt.
+//   - [Defaults] gives safe values to the settings that you leave zero. Set it in every new program.
+//
+// This code publishes an event and runs two subscribers:
 //
 //	var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 //
@@ -15,25 +30,30 @@
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})
 //
-// # For services
+// For an effect in Postgres that happens exactly once, use [jetmesh/outbox.Handle] in place of [Handle]. You need no
+// other function to declare a handler of single events: On, Subscribe and their variants are deprecated.
 //
-//   - A [Topic] declares an event type and its payload. [Topic.New] makes an [Event], and [Keyf] its idempotency key.
-//   - A [Route] selects a handler's events: [Topic.Subscriber], [Topic.For] or [RawRoute].
-//   - [Handle] and [HandleBatch] make a [Subscription], whose fields are its settings. [Tap] makes it a listener.
-//   - [Defaults] gives safe values to the settings that you leave zero. Set it in every new program.
-//   - A handler gets a [Delivery], and steers its retries with [Permanent], [RetryAfter] and [Postpone].
+// # More for services
+//
+//   - A [Route] selects a handler's events. Besides [Topic.Subscriber], [Topic.For] and [RawRoute] make one.
+//   - [HandleBatch] declares a handler that takes many events at once.
+//   - [Tap] makes a subscription a listener beside the owner.
+//   - [RetryAfter] sets the time of the next retry. [OnExhausted] calls a function when an event finally fails.
 //   - Without package service, [Connect], [New], [Mesh.Handle] and [Mesh.Run] run the subscriptions.
 //
 // # For operators
 //
-// A service needs nothing below. The admin API and the jetmesh command are built on it.
+// A service needs none of these names. The admin API and the jetmesh command are built on them.
 //
 //   - Subscriptions: [Mesh.Subscriptions], [Mesh.PauseSubscription], [Mesh.SetSubscription], [Mesh.EndSubscription].
 //   - Failures: [Mesh.Record], [Mesh.DeadLetters], [Mesh.Blocked], and a [View] of all records.
 //   - Streams: [Mesh.ApplyTopology], [Mesh.Streams], [Names], [Documents], and the [Permissions] of each [Role].
 //
-// Events are defined in package [jetmesh/mesh/event], and the operators' data in package [jetmesh/mesh/meshtype]. This
-// package has aliases for their names; look there for the fields.
+// # Aliases
+//
+// Many types on this page are aliases, and so show no fields. Follow the link in an alias's comment to see them.
+// Events are defined in package [jetmesh/mesh/event], and the operators' data in package [jetmesh/mesh/meshtype].
+// A service need not import either.
 //
 // # Failures
 //

@@ -24,25 +24,33 @@ const (
 	CodeUnpublished = event.CodeUnpublished
 )
 
-// Backoff is the delay between attempts: exponential with full jitter. See [event.Backoff].
+// Backoff is the delay between attempts: exponential with full jitter. Its fields are those of [event.Backoff]:
+//
+//   - Base is the longest delay before the first retry; default 1 s.
+//   - Cap is the longest delay before any retry; default 10 min.
 type Backoff = event.Backoff
 
-// Debounce merges a burst of events into one. See [event.Debounce].
+// Debounce merges a burst of events into one. Its fields are those of [event.Debounce], which also has the rules:
+//
+//   - Quiet is how long the event waits after the latest write.
+//   - AtMost is how long it waits after the first write; default 10 times Quiet.
+//   - Key says which events replace each other; by default, those with the same aggregate and header tenant.
 type Debounce = event.Debounce
 
-// FieldError says which field of an event or a setting cannot be accepted, and why. See [event.FieldError].
+// FieldError says which field of an event or a setting cannot be accepted, and why. See [event.FieldError] for
+// its fields, Field and Reason.
 type FieldError = event.FieldError
 
-// PermanentError is the error that [Permanent] returns. See [event.PermanentError].
+// PermanentError is the error that [Permanent] returns. See [event.PermanentError] for its field Err.
 type PermanentError = event.PermanentError
 
 // Permanent marks a handler's error as not retryable: the event is exhausted at once. Permanent(nil) is nil.
 func Permanent(err error) error { return event.Permanent(err) }
 
-// RetryAfterError is the error that [RetryAfter] returns. See [event.RetryAfterError].
+// RetryAfterError is the error that [RetryAfter] returns. See [event.RetryAfterError] for its fields, Delay and Err.
 type RetryAfterError = event.RetryAfterError
 
-// PostponedError is the error that [Postpone] returns. See [event.PostponedError].
+// PostponedError is the error that [Postpone] returns. See [event.PostponedError] for its fields, Delay and Err.
 type PostponedError = event.PostponedError
 
 // Postpone wraps a handler's error to delay the event without counting an attempt. Use it for a planned wait, since
@@ -59,7 +67,8 @@ func RetryAfter(d time.Duration, err error) error { return event.RetryAfter(d, e
 // DefaultMaxPayload is the default max_payload of nats-server, in bytes. See [event.DefaultMaxPayload].
 const DefaultMaxPayload = event.DefaultMaxPayload
 
-// NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first failure is the last.
+// NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first failure is the last. A stored event may
+// have this value. To ask for a single attempt, set MaxAttempts to 1.
 const NoRetries = event.NoRetries
 
 // DefaultContentType is used when Event.ContentType is empty.
@@ -68,7 +77,9 @@ const DefaultContentType = event.DefaultContentType
 // ErasedContentType marks an event or a command whose payload and headers were erased. See [event.ErasedContentType].
 const ErasedContentType = event.ErasedContentType
 
-// An Event is a fact that one service tells others. [Topic.New] makes one, and sets these fields:
+// An Event is a fact that one service tells others. See [event.Event] for all its fields, their limits, and its methods.
+//
+// [Topic.New] makes an event, and sets these fields:
 //
 //   - Type names what happened, such as "order.placed".
 //   - AggregateType and AggregateID identify the entity that the event is about.
@@ -79,19 +90,23 @@ const ErasedContentType = event.ErasedContentType
 //   - IdempotencyKey names the business action, so that repeating the action makes no second event.
 //   - Headers are sent with the message.
 //   - NotBefore schedules the event for later.
+//   - Debounce merges a burst of events into one; see [Debounce].
+//   - MaxAttempts overrides the subscription's limit for this event.
 //   - Consumer names the one recipient of an event that is written rather than published.
 //
-// The outbox fills in ID, Time and TraceID if they are empty. See [event.Event] for all fields and their limits.
+// The outbox fills in ID, Time and TraceID if they are empty.
 type Event = event.Event
 
 // AnyType, as the type of a [Route], matches each of the consumer's event types that has no handler of its
 // own.
 const AnyType = event.AnyType
 
-// MaxRetries resolves n, a value of Event.MaxRetries: 0 gives the default of 10, and [NoRetries] gives 0.
+// MaxRetries resolves n, the MaxRetries of a stored event: 0 gives the default of 10, and [NoRetries] gives 0. It is for
+// tools that read events. A handler finds its limit in [Delivery].MaxAttempts.
 func MaxRetries(n int) int { return event.MaxRetries(n) }
 
-// KeyError explains why a string is not a valid idempotency key. See [event.KeyError].
+// KeyError explains why a string is not a valid idempotency key. See [event.KeyError] for its fields: Key, Part and
+// Reason.
 type KeyError = event.KeyError
 
 // ValidateKey returns a *[KeyError] unless key is 1 to 128 of A-Z a-z 0-9 . _ @ : / -. See [event.ValidateKey].
@@ -100,7 +115,8 @@ func ValidateKey(key string) error { return event.ValidateKey(key) }
 // NormalizeKey trims Unicode white space from s and checks the result with [ValidateKey].
 func NormalizeKey(s string) (string, error) { return event.NormalizeKey(s) }
 
-// ScopedKey is the idempotency key consumer:resource:action:businessId. See [event.ScopedKey].
+// ScopedKey is the idempotency key consumer:resource:action:businessId. See [event.ScopedKey] for its fields:
+// Consumer, Resource, Action and BusinessID.
 type ScopedKey = event.ScopedKey
 
 // NewScopedKey builds the key of a business action: the first three parts go through [Kebab], businessID stays as it

@@ -45,7 +45,7 @@ type Config struct {
 	// the name of the main package's folder: billing for shop/cmd/billing, and shop-server for shop/cmd/server.
 	Service string
 	// Domain is the JetStream domain that holds the mesh's streams. Set it in a process that connects to a leaf node, whose
-	// NATS user then needs [Permissions.InDomain]. The default is the JetStream of the connected server.
+	// NATS user then needs [meshtype.Permissions.InDomain]. The default is the JetStream of the connected server.
 	Domain string
 	// CheckpointInterval is how often a durable's position is saved (see [Checkpoint]) and the durable is checked for
 	// still delivering; default 10s. An idle durable is checked only every sixth interval.
@@ -79,8 +79,15 @@ type Config struct {
 	Defaults Defaults
 }
 
-// A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
-// use.
+// A Mesh runs subscriptions on one NATS connection. Most services never make one, because
+// [jetmesh/outbox/service.Run] does that for them.
+//
+// A service that makes its own with [New] calls two methods: [Mesh.Handle] adds the subscriptions, and [Mesh.Run] runs
+// them. It may also wait for their start with [Mesh.WaitStarted], and export their metrics with [Mesh.Collector].
+// The other methods are for operators' tools, such as the admin API and the jetmesh command, and for components that
+// are built on a mesh.
+//
+// All methods are safe for concurrent use.
 type Mesh struct {
 	Names Names
 

@@ -7,7 +7,7 @@ import (
 )
 
 // ApplyTopology creates missing streams and buckets and verifies the existing ones. It reports all differences at once,
-// as [TopologyError]s. Its only change to an existing stream is to set an unset consumer limit, and only in the admin
+// each as a [TopologyError]. Its only change to an existing stream is to set an unset consumer limit, and only in the admin
 // role. Many processes may call it at once. It waits up to 30 seconds for a cluster to form or elect a leader.
 func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
 	return m.topology.ApplyTopology(ctx, t)

@@ -95,10 +95,17 @@ type UnansweredError = meshtype.UnansweredError
 // A ChangeError refuses a change of subscriptions because of their present state. See [meshtype.ChangeError].
 type ChangeError = meshtype.ChangeError
 
-// A Limit bounds the handlers of a subscription in all its processes together. See [meshtype.Limit].
+// A Limit bounds the handlers of a subscription in all its processes together. Zero means no bound. Its fields are those
+// of [meshtype.Limit]:
+//
+//   - Concurrency is how many handlers run at once.
+//   - Rate is how many handlers start in the time Per, which is 1 s by default.
 type Limit = meshtype.Limit
 
-// Start is where a new tap begins; by default, at the oldest stored event. See [meshtype.Start].
+// Start is where a new tap begins; by default, at the oldest stored event. Its fields are those of [meshtype.Start]:
+//
+//   - New starts with the events that are sent after the tap is created.
+//   - Since starts with the events that were sent since that time.
 type Start = meshtype.Start
 
 // MaxPause bounds a pause, so that a forgotten pause ends by itself.

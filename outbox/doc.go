@@ -1,5 +1,21 @@
 // Package outbox makes publishing an event part of a Postgres transaction. The event is delivered if, and only if, the
-// transaction commits, and at least once. Package outbox/service runs the handlers:
+// transaction commits, and at least once. Package [jetmesh/mesh] declares events, and package [jetmesh/outbox/service]
+// runs the handlers.
+//
+// Most services need only these ten names:
+//
+//   - [Client] is your way into the outbox. The examples call it box.
+//   - [New] makes a client for pgx.
+//   - [NewSQL] makes a client for database/sql.
+//   - [NewORM] makes a client for an ORM, such as GORM.
+//   - [Client.InTx] opens a transaction for you. You can also bring your own.
+//   - [Client.Publish] adds events for whoever subscribes, now or later.
+//   - [Client.Write] adds events for one consumer.
+//   - [Handle] declares a handler whose effect in Postgres happens exactly once.
+//   - [HandleBatch] does the same for a handler that takes many events at once.
+//   - [Migrate] creates the tables, as `jetmesh migrate up` does.
+//
+// This code publishes an event and runs two subscribers:
 //
 //	var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 //
@@ -15,19 +31,18 @@
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})
 //
-// # For services
+// # More for services
 //
-//   - [New], [NewSQL] and [NewORM] make a [Client] for pgx, database/sql or an ORM. [Client.WithSchema] sets its schema.
-//   - [Client.Publish] adds events for whoever subscribes, now or later. [Client.Write] adds events for one consumer.
+//   - [Client.WithSchema] sets the client's schema.
 //   - [Client.Reschedule] and [Client.Cancel] change an event that waits for its NotBefore.
 //   - [Client.CancelDebounced] deletes a debounced event that still waits.
-//   - [Client.InTx] opens the transaction for you.
-//   - [Handle] and [HandleBatch] make a handler whose effect in Postgres happens exactly once.
-//   - [Migrate] creates the tables. Package outboxtest runs your code against real servers in tests.
+//   - [Client.Recur] makes events on a schedule.
+//   - [OnExhausted] calls a function in a transaction when an event finally fails.
+//   - Package [jetmesh/outbox/outboxtest] runs your code against real servers in tests.
 //
 // # For operators
 //
-// A service needs nothing below. The admin API and the jetmesh command are built on it.
+// A service needs none of these names. The admin API and the jetmesh command are built on them.
 //
 //   - [NewRelay] makes the [Relay] that sends committed events to NATS. `jetmesh serve` and package service run one.
 //   - [Get], [List], [Find] and [ListScheduled] read events. A [Schema] has the same methods for another schema, and

@@ -21,7 +21,7 @@ const (
 	StatusSkipped     = "skipped"     // skipped by an operator, or as a duplicate of another outbox's event
 )
 
-// A Row is an event in its outbox.
+// A Row is an event in its outbox. The fields of the embedded event are listed at [jetmesh/mesh/event.Event].
 type Row struct {
 	mesh.Event
 	Seq          int64

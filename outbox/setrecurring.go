@@ -17,7 +17,7 @@ import (
 // The schedule makes no event until the transaction ends.
 //
 // If the schedule is wrong, or its name belongs to one from Recur or of a tenant that the event lacks, SetRecurring returns
-// [mesh.FieldError]s, and the transaction stays usable. Roll back after any other error.
+// [mesh.FieldError] values, and the transaction stays usable. Roll back after any other error.
 func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error {
 	conn, err := c.conn(tx)
 	if err != nil {

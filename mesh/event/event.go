@@ -65,8 +65,8 @@ type Event struct {
 	// MaxAttempts is how often the owner's handler may fail before the event is exhausted: 1 to 1000. The default is
 	// the subscription's setting. Writing the event moves the value to MaxRetries.
 	MaxAttempts int `json:",omitempty"`
-	// MaxRetries is the older name of MaxAttempts, and also counts the first attempt. It is the field in which a stored or
-	// delivered event has its limit.
+	// MaxRetries is the field in which a stored or delivered event has its limit. It too counts the first attempt. A writer
+	// sets MaxAttempts, but this older name also works.
 	MaxRetries int
 	// Time is when the event happened; default: when it is written.
 	Time time.Time

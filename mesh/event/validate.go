@@ -14,7 +14,7 @@ import (
 )
 
 // Validate reports everything that keeps the event from being written, as
-// [FieldError]s and [KeyError]s joined. It does not check the size, see [Event.CheckSize].
+// joined [FieldError] and [KeyError] values. It does not check the size, see [Event.CheckSize].
 func (e *Event) Validate() error {
 	var errs []error
 	add := func(err error) {
