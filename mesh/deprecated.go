@@ -2,6 +2,24 @@ package mesh
 
 import "context"
 
+// On makes a subscription for the JSON events that are written for the consumer.
+//
+// Deprecated: use [Handle] with a [Route].
+//
+//go:fix inline
+func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error) Subscription {
+	return Handle(Route[T]{Consumer: consumer, Type: eventType}, fn)
+}
+
+// Subscribe makes a subscriber of a topic.
+//
+// Deprecated: use [Handle] with [Topic.Subscriber].
+//
+//go:fix inline
+func Subscribe[T any](consumer string, topic Topic[T], from From, fn func(context.Context, Delivery[T]) error) Subscription {
+	return Handle(topic.Subscriber(consumer, from), fn)
+}
+
 // OnRaw makes a subscription whose handler gets the payload's bytes.
 //
 // Deprecated: use [Handle] with [RawRoute].

@@ -77,16 +77,6 @@ func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) 
 	return s
 }
 
-// On is short for [Handle] with a route of JSON events that are written for the consumer.
-func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T]) error) Subscription {
-	return Handle(Route[T]{Consumer: consumer, Type: eventType}, fn)
-}
-
-// Subscribe is short for [Handle] with [Topic.Subscriber].
-func Subscribe[T any](consumer string, topic Topic[T], from From, fn func(context.Context, Delivery[T]) error) Subscription {
-	return Handle(topic.Subscriber(consumer, from), fn)
-}
-
 // decoding returns a handler that decodes the payload and calls fn.
 func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler {
 	if raw, ok := any(fn).(func(context.Context, Delivery[[]byte]) error); ok && r.Codec == Raw {

@@ -30,6 +30,8 @@ type Subscription struct {
 	// own MaxAttempts overrides it.
 	MaxAttempts int
 	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set. It too counts the first attempt.
+	//
+	// Deprecated: use MaxAttempts with the same number, or with 1 in place of [NoRetries].
 	MaxRetries int
 	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
 	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered. With

@@ -13,7 +13,7 @@ import (
 )
 
 // FirstDelivery notes a delivery in the caller's transaction, and reports whether the event is still to be handled. It
-// gives the guarantee of [Handle] to a handler made with [mesh.On] or [mesh.Subscribe] whose library opens the
+// gives the guarantee of [Handle] to a handler made with [mesh.Handle] whose library opens the
 // transaction. It takes one round trip.
 //
 // Call it once, before the transaction's other work, with the delivery that the handler received. If first is false,

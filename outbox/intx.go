@@ -46,6 +46,8 @@ func (c Client[Tx]) InTx(ctx context.Context, fn func(ctx context.Context, tx Tx
 }
 
 // InTx is short for [Client.InTx] with pgx, for a function that needs no trace id.
+//
+// Deprecated: use [Client.InTx]. Its function also gets a context, which has the transaction's trace id.
 func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
 	return New(db).run(ctx, fn)
 }

@@ -26,6 +26,8 @@ func (c Client[Tx]) Publish(ctx context.Context, tx Tx, events ...mesh.Event) ([
 }
 
 // Publish is short for [Client.Publish] with pgx and [mesh.Topic.New].
+//
+// Deprecated: use [Client.Publish] with [mesh.Topic.New].
 func Publish[T any](ctx context.Context, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
 	return New(nil).publishOne(ctx, tx, topic.New(aggregateID, data))
 }

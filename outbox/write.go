@@ -30,8 +30,8 @@ type Written struct {
 // if, the transaction commits. They are sent in the given order, unless one must be sent again. Write takes one round
 // trip, and one more if an event existed. Make an event with [mesh.Route.New], or by hand.
 //
-// If any event is invalid, Write returns joined [mesh.FieldError]s and [mesh.KeyError]s and writes none. The transaction
-// stays usable after those, and after a [*TakenError]. Roll back after any other error.
+// If any event is invalid, Write returns joined [mesh.FieldError] and [mesh.KeyError] values and writes none. The
+// transaction stays usable after those, and after a [*TakenError]. Roll back after any other error.
 //
 // A known idempotency key is not an error; see [Written]. But if the key belongs to an event of another consumer,
 // type or tenant, Write returns a [*TakenError], and has written the other events. If a concurrent transaction has written
@@ -43,8 +43,9 @@ type Written struct {
 // [Client.Cancel]. So does an event with a [mesh.Debounce], which takes a round trip of its own.
 //
 // An event without a trace id gets the context's, or else a new one that the transaction's events share. With a
-// handler's context, the event records the handled event as its cause; see [mesh.Event.Trace]. A handler may pass on
-// its event's headers: those that the mesh has added are left out. See also [Client.WithContextHeaders].
+// handler's context, the event records the handled event as its cause; see [jetmesh/mesh/event.Event.Trace].
+// A handler may pass on its event's headers: those that the mesh has added are left out. See also
+// [Client.WithContextHeaders].
 //
 // Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run
 // `set local jetmesh.notify = off` first: the relay then finds the event within its poll interval.
@@ -53,6 +54,8 @@ func (c Client[Tx]) Write(ctx context.Context, tx Tx, events ...mesh.Event) ([]W
 }
 
 // Write is short for [Client.Write] with pgx and one event.
+//
+// Deprecated: use [Client.Write], which returns a result for each event.
 func Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
 	return singleResult(New(nil).Write(ctx, tx, event))
 }

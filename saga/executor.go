@@ -228,6 +228,7 @@ type poolTransactor struct {
 }
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
+	// Not Client.InTx, which would choose a trace id before the first event does.
 	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, func(tx pgx.Tx) error {
 		tx.(interface{ KeepOpen() }).KeepOpen()
 		return fn(tx)

@@ -36,8 +36,11 @@ type Config struct {
 
 	Client      ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts
 	MaxAttempts int          // for events that set none; default 300, about a day
-	MaxRetries  int          // the older name of MaxAttempts, which replaces it if both are set
-	Backoff     mesh.Backoff // see [mesh.Subscription]
+	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set.
+	//
+	// Deprecated: use MaxAttempts with the same number, or with 1 in place of [mesh.NoRetries].
+	MaxRetries int
+	Backoff    mesh.Backoff // see [mesh.Subscription]
 
 	// Mesh stores the endpoints' states, so that a disabled endpoint stays disabled in all processes and after a
 	// restart. Without it, each process keeps the states in memory.

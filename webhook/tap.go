@@ -32,13 +32,16 @@ type TapConfig struct {
 
 	Client      ClientConfig // see [Config]
 	MaxAttempts int          // default 300
-	MaxRetries  int          // the older name of MaxAttempts, which replaces it if both are set
-	Backoff     mesh.Backoff // see [mesh.Subscription]
-	Mesh        *mesh.Mesh
-	Observe     func(*Attempt)
-	Metrics     *Metrics
-	Logger      zerolog.Logger
-	Slog        *slog.Logger // receives the log in place of Logger; set only one
+	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set.
+	//
+	// Deprecated: use MaxAttempts with the same number, or with 1 in place of [mesh.NoRetries].
+	MaxRetries int
+	Backoff    mesh.Backoff // see [mesh.Subscription]
+	Mesh       *mesh.Mesh
+	Observe    func(*Attempt)
+	Metrics    *Metrics
+	Logger     zerolog.Logger
+	Slog       *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // Tap delivers copies of events to an additional endpoint, independently of how their owner handles them:

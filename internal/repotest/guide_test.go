@@ -9,7 +9,7 @@ import (
 var (
 	goBlock  = regexp.MustCompile("(?s)```go\n(.*?)```")
 	listItem = regexp.MustCompile(`(?m)^([-*]|\d+\.) `)
-	// The short forms are not deprecated, so staticcheck does not find them.
+	// staticcheck reports no deprecated names of this module, because it takes a path without a dot for the standard library.
 	shortForm = regexp.MustCompile(`\b(outbox\.(Write|Publish|InTx|Once|Subscribe)|mesh\.(On|Subscribe)|MaxRetries)\b`)
 )
 
