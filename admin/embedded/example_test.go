@@ -26,7 +26,7 @@ func ExampleRun() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	mail := mesh.Subscribe("mail", OrderPlaced, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[Order]) error {
+	mail := mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[Order]) error {
 		fmt.Println("thank you for order", d.AggregateID)
 		return nil
 	})

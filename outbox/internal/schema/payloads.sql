@@ -1,12 +1,12 @@
+-- Both functions run with their caller's rights and search path, because their updates fire the user's own triggers too.
+
 -- A copy that is no longer handled takes its payload back, so the relay never reads the log.
-create function {{schema}}.reopen_copy() returns trigger language plpgsql security definer
-set search_path = pg_catalog, pg_temp set enable_seqscan = off set jit = off as $$
+create function {{schema}}.reopen_copy() returns trigger language plpgsql
+set enable_seqscan = off set jit = off as $$
 begin
-    if tg_relid = '{{schema}}.outbox'::regclass then -- anyone may attach this function to a table of their own
-        update {{schema}}.outbox o set shares_payload = null, payload = (
-            select e.payload from {{schema}}.topic_event e where e.event_type = o.event_type and e.position = o.log_position and e.content_type = o.content_type)
-        where o.id = new.id and o.payload is null;
-    end if;
+    update {{schema}}.outbox o set shares_payload = null, payload = (
+        select e.payload from {{schema}}.topic_event e where e.event_type = o.event_type and e.position = o.log_position and e.content_type = o.content_type)
+    where o.id = new.id and o.payload is null;
     return null;
 end $$;
 -- A trigger before the update would cost every update a row lock, whatever its condition.
@@ -15,12 +15,12 @@ create trigger reopen_copy after update of status on {{schema}}.outbox for each 
 
 -- The copies of an event that leaves the log, or changes there, take their payload back. Their ids begin with the first
 -- nine bytes of the event's; see topic_copy_id. The short lock timeout makes this yield where the relay would deadlock.
-create function {{schema}}.return_payloads() returns trigger language plpgsql security definer
-set search_path = pg_catalog, pg_temp set enable_seqscan = off set enable_bitmapscan = off set jit = off set lock_timeout = '500ms' as $$
+create function {{schema}}.return_payloads() returns trigger language plpgsql
+set enable_seqscan = off set enable_bitmapscan = off set jit = off set lock_timeout = '500ms' as $$
 declare
     copy record;
 begin
-    if tg_relid <> '{{schema}}.topic_event'::regclass or (select keep_payloads from {{schema}}.meta) is null then
+    if (select keep_payloads from {{schema}}.meta) is null then
         return null;
     end if;
     for copy in execute format($find$

@@ -43,5 +43,5 @@ func (r *report) lean() string {
 		t.add(size, "yes", "", cell(usual, keys), cell(brief, keys), "")
 		events = r.of("lean", once).Events
 	}
-	return fmt.Sprintf("%s\n\nEach figure is computed from tables of %s events, after purges and vacuums had replaced them %d times.", t, whole(events), leanTurnovers)
+	return fmt.Sprintf("%s\n\nEach figure is computed from tables of %s events, after purges and vacuums had replaced them %d times. Empty pages do not count.", t, whole(events), leanTurnovers)
 }

@@ -25,8 +25,8 @@ func (m *measurement) turnover(ctx context.Context) (r result, err error) {
 	if tables == nil {
 		return r, fmt.Errorf("-turnovers cannot purge %s", m.entry.library)
 	}
-	if _, err := db.Exec(ctx, `create extension pg_freespacemap`); err != nil {
-		return r, fmt.Errorf("create the extension pg_freespacemap: %w", err)
+	if _, err := db.Exec(ctx, `create extension pg_freespacemap; create extension pgstattuple`); err != nil {
+		return r, fmt.Errorf("create extensions: %w", err)
 	}
 	length := time.Duration(max(m.events/stepsKept, 1)) * time.Second / time.Duration(m.entry.rate)
 	var ends []time.Time
@@ -69,9 +69,9 @@ func (m *measurement) turnover(ctx context.Context) (r result, err error) {
 	return r, nil
 }
 
-// selectFileBytes adds up a table, its TOAST table and their indexes. It leaves out what does not grow with them: their
-// maps, each index's first page, and the empty pages by which Postgres has extended a table in advance.
+// selectFileBytes adds up the pages of a table, its TOAST table and their indexes. Like selectTableBytes, it leaves out
+// empty pages. A small index has many of those, because each waits for further vacuums before it is used again.
 const selectFileBytes = `
 select sum(pg_relation_size(heap) - 8192 * (select count(*) from pg_freespace(heap::regclass) where avail >= 8160)
-	+ (select sum(pg_relation_size(indexrelid) - 8192) from pg_index where indrelid = heap))::bigint
+	+ 8192 * (select sum(leaf_pages + internal_pages) from pg_index, pgstatindex(indexrelid::regclass) where indrelid = heap))::bigint
 from pg_class, unnest(array[oid, nullif(reltoastrelid, 0)]) heap where oid = $1::regclass`
