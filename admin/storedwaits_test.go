@@ -237,6 +237,23 @@ func TestRollbackNamesTheMissingHandler(t *testing.T) {
 	})
 }
 
+func TestSubscriberThatStandsStillForAMissingHandlerIsStalled(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var handled atomic.Int64
+		o.deploy("v1", &handled, "order.placed")
+		o.writeTypes("1", "order.changed", "order.placed")
+		time.Sleep(2 * time.Minute)
+		o.expectHealth("shipping", "stalled attention")
+		o.expectFirst("subscription_stalled", "has had no handler for order.changed", "topics unsubscribe")
+		if causes := look[client.Overview](o, "/overview").Causes; len(causes) != 1 {
+			t.Errorf("one problem has these causes: %+v", causes)
+		}
+		o.deploy("v2", &handled, "order.placed", "order.changed")
+		o.awaitCalm()
+	})
+}
+
 func TestLongRetryThatMeetsAnOldProcessIsNoMissingHandler(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

@@ -142,7 +142,7 @@ func (s *subject) stall() {
 		return // the Timeout says how long a handler may take
 	}
 	d, since := s.sub.Durable, s.backlogSince()
-	if d == nil || since.IsZero() || IsWebhooks(s.sub) || len(s.missingHandlers()) > 0 || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
+	if d == nil || since.IsZero() || IsWebhooks(s.sub) || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
 		return
 	}
 	if d.AckedAt.After(since) {
@@ -152,11 +152,15 @@ func (s *subject) stall() {
 		return // after a deploy, long runs are not reported yet
 	}
 	if still := s.Now.Sub(since); still >= stalledAfter {
-		s.add(Condition{
+		c := Condition{
 			State: Stalled, Level: attentionIf(s.waiting-s.waitingAsPlanned() > s.handlers[s.sub.Name]), Since: since,
 			Evidence: "has finished no event for " + minutes(still),
 			Remedy:   s.remedyOfCause(slowRemedy + " or their Limit"),
-		})
+		}
+		if missing := s.missingHandlers(); len(missing) > 0 && s.failures.Retrying == 0 { // otherwise retries names them
+			c = withMissingHandlers(c, missing, 0, s.Now)
+		}
+		s.add(c)
 	}
 }
 
@@ -215,6 +219,9 @@ func (s *subject) relay() {
 func (s *subject) retries() {
 	failed := s.failures.Retrying - max(s.failures.Planned, s.PostponedInOrder(s.sub.Name).Failed) // only the latter knows those of 0.7
 	missing := s.missingHandlers()
+	if slices.ContainsFunc(s.found, func(c Condition) bool { return c.Unhandled }) { // the stall names them
+		missing = nil
+	}
 	if failed <= 0 && len(missing) == 0 {
 		s.postponements()
 		return
