@@ -49,7 +49,7 @@ func (c *adminCall) hintAtPostponed(preview *client.BatchPreview) {
 	}
 	hint := "To leave the postponed events out, add --postponed=false. It selects only events that have failed."
 	if len(c.cmd.Flags().Args()) > 0 {
-		hint = "To leave the postponed events out, remove the ids that jetmesh events ls --status postponed lists."
+		hint = "To leave the postponed events out, remove the ids that jetmesh events ls --status waiting,retrying --postponed lists."
 	}
 	c.printHint("%s", operate.Wrap(hint, 2, operate.Width(c.errs)))
 }

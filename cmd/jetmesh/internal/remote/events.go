@@ -51,6 +51,10 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		if err := c.checkPayloadText(text); err != nil {
 			return err
 		}
+		// An ordered subscriber's postponed events may be waiting. Scripts rely on getting only retrying ones.
+		if f.status == eventstate.Postponed && c.terminal() && !file.isSet() {
+			f.byStatus = statusFilter{states: []string{eventstate.Waiting, eventstate.Running, eventstate.Retrying}}
+		}
 		if len(f.byStatus.states) == 0 { // a script that polls with --since would miss late copies
 			f.knowsWritten = func() bool { return c.terminal() && c.allKnowStates() }
 		}

@@ -141,10 +141,6 @@ func (f *eventFilter) resolve(c *adminCall) (err error) {
 		return err
 	}
 	words := statusWords(f.status)
-	if f.status == eventstate.Postponed && slices.Contains(f.states, eventstate.Waiting) { // an ordered subscriber's events may be
-		f.byStatus = statusFilter{states: []string{eventstate.Waiting, eventstate.Running, eventstate.Retrying}}
-		return nil
-	}
 	var ok bool
 	f.byStatus, ok = filterByStatus(words)
 	if ok {
