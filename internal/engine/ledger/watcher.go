@@ -22,7 +22,7 @@ type DecisionWatcher struct {
 	loaded bool // the initial load succeeded
 
 	mu              sync.Mutex
-	open            map[string]map[string]bool  // the set of open decisions, by subscription and event id
+	open            map[string]map[string]bool  // by subscription and event id; false if the last listing lacked the decision
 	callbacks       map[string]func([]Decision) // by subscription; called when the subscription may have new decisions
 	relist          chan struct{}               // requests a new listing of the open decisions
 	relistScheduled bool                        // a send on relist is scheduled
@@ -41,7 +41,8 @@ func NewDecisionWatcher(l *Ledger) *DecisionWatcher {
 func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.open[subscription][eventID]
+	_, known := d.open[subscription][eventID]
+	return known
 }
 
 // MayHave reports whether the event's record must be read before its handler starts.
@@ -162,10 +163,36 @@ func (d *DecisionWatcher) dropClosed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for one := range known {
-		delete(d.open[one.Subscription], one.EventID)
-	}
+	d.forget(known)
 	return nil
+}
+
+// forget drops the decisions that an earlier listing has found closed too, and reminds their runners first. A bulk action
+// closes its decisions at once, so a runner may have looked for the records only before they were stored.
+func (d *DecisionWatcher) forget(closed map[Decision]bool) {
+	reminders := map[string]func([]Decision){}
+	d.mu.Lock()
+	for one := range closed {
+		if fn := d.callbacks[one.Subscription]; fn != nil {
+			reminders[one.Subscription] = fn
+		}
+	}
+	d.mu.Unlock()
+	for _, remind := range reminders {
+		remind(nil)
+	}
+	kept := false
+	d.mu.Lock()
+	for one := range closed {
+		if ids := d.open[one.Subscription]; ids[one.EventID] {
+			ids[one.EventID] = false
+			kept = true
+		} else {
+			delete(ids, one.EventID)
+		}
+	}
+	d.mu.Unlock()
+	if kept {
+		d.scheduleRelist()
+	}
 }

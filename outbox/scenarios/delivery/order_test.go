@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -346,7 +347,14 @@ func TestSkippedHeadLetsItsFollowersGoOn(t *testing.T) {
 }
 
 // A decision is stored before the record that states it. A runner that hears of the one and looks at the other in between looks again.
-func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) {
+func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) { skipHeadWithALateRecord(t, false) }
+
+// A bulk skip closes its decision as soon as it has stored the record.
+func TestSkippedHeadIsNoticedWhenItsDecisionClosesAtOnce(t *testing.T) {
+	skipHeadWithALateRecord(t, true)
+}
+
+func skipHeadWithALateRecord(t *testing.T, closes bool) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
@@ -376,9 +384,15 @@ func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		store("orders."+head+".open", ledger.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt})
+		decision := ledger.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt}
+		store("orders."+head+".open", decision)
 		time.Sleep(200 * time.Millisecond) // the runner looks at the record, of which nobody is told
 		store("orders."+head, rec)
+		if closes {
+			if err := meshaccess.Engine(m).Ledger.CloseDecision(t.Context(), decision); err != nil {
+				t.Fatal(err)
+			}
+		}
 		env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
 	})
 }
