@@ -73,5 +73,6 @@ func (m *measurement) turnover(ctx context.Context) (r result, err error) {
 // empty pages. A small index has many of those, because each waits for further vacuums before it is used again.
 const selectFileBytes = `
 select sum(pg_relation_size(heap) - 8192 * (select count(*) from pg_freespace(heap::regclass) where avail >= 8160)
-	+ 8192 * (select sum(leaf_pages + internal_pages) from pg_index, pgstatindex(indexrelid::regclass) where indrelid = heap))::bigint
+	+ (select sum(case amname when 'btree' then 8192 * (select leaf_pages + internal_pages from pgstatindex(i.oid::regclass)) else pg_relation_size(i.oid) end)
+		from pg_index join pg_class i on i.oid = indexrelid join pg_am am on am.oid = i.relam where indrelid = heap))::bigint
 from pg_class, unnest(array[oid, nullif(reltoastrelid, 0)]) heap where oid = $1::regclass`
