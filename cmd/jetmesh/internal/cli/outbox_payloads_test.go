@@ -72,7 +72,8 @@ func TestCommandsAnswerAlikeIfPayloadsAreKeptOnce(t *testing.T) {
 	}
 	once := map[string]string{}
 	for line, want := range lines {
-		if once[line] = ask(line); !strings.Contains(once[line], want) {
+		once[line] = ask(line)
+		if !strings.Contains(once[line], want) {
 			t.Errorf("jetmesh %s lacks %q:\n%s", line, want, once[line])
 		}
 	}
