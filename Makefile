@@ -144,7 +144,7 @@ EVENTS ?= 100000
 # A module of its own, so that jetmesh does not depend on the other libraries.
 PEERS := internal/lab/bench/peers
 
-benchmarks: postgres # the figures and the chart of docs/reference/benchmarks.md and README.md, in about 45 minutes; some again: PARTS=quiet,disk
+benchmarks: postgres # the figures and the chart of docs/reference/benchmarks.md and README.md, in about an hour; some again: PARTS=quiet,disk
 	go -C $(PEERS) run ./benchmarks -parts '$(or $(PARTS),all)' $(FLAGS)
 
 peers: postgres # what others reach on this machine: make peers RUNS=5 EVENTS=100000
