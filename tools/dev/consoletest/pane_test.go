@@ -28,14 +28,19 @@ func TestSubscribersChartSumsUpItsPeriod(t *testing.T) {
 	s := serve(t, env)
 	m := s.admin.Service.Mesh
 	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
-	// The minutes lie ahead, so that this server records no later one.
-	first := time.Now().Unix()/60 + 30
-	for i, handled := range []int{0, 400, 6, 8} {
-		minute := fmt.Sprintf(`{"subs":{"mail":[0,0,%d]},"handled":{"mail":%d}}`, handled/10, handled)
+	now := time.Now().Unix() / 60
+	store := func(ahead int, minute string) {
 		meshtest.Await(t, "the bucket", func() bool {
-			_, err := bucket.Put(t.Context(), fmt.Sprint("rate.", first+int64(i)), []byte(minute), 0, time.Hour)
+			_, err := bucket.Put(t.Context(), fmt.Sprint("rate.", now+int64(ahead)), []byte(minute), 0, time.Hour)
 			return err == nil || errors.Is(err, mesh.ErrConflict)
 		})
+	}
+	// The next minutes are taken, and the chart's lie beyond them, so that this server adds none while the test runs.
+	for ahead := 1; ahead <= 5; ahead++ {
+		store(ahead, "unreadable")
+	}
+	for i, handled := range []int{0, 400, 6, 8} {
+		store(30+i, fmt.Sprintf(`{"subs":{"mail":[0,0,%d]},"handled":{"mail":%d}}`, handled/10, handled))
 	}
 	b := newTab(t, s.base, phone)
 	b.open("/subscriptions/mail")

@@ -68,6 +68,10 @@ func TestRollbackOfAnAddedTopicEndsWithoutAGap(t *testing.T) {
 	publish(placed, 3)
 	o.await(`"no_handler"`, "events ls --status waiting -o json")
 	o.expect(exitOK, "unsubscribed", "", "topics unsubscribe shipping order.changed"+direct)
+	meshtest.Await(t, "the relay to apply the change", func() (applied bool) {
+		err := o.Pool.QueryRow(t.Context(), `select exists (select from mesh.topic_subscriber where removed)`).Scan(&applied)
+		return err == nil && applied
+	})
 	o.expect(exitOK, "", "", "events skip --subscriber shipping --type order.changed --status waiting,failing --reason rollback --yes")
 	await(1, 3)
 	publish(changed, 4)

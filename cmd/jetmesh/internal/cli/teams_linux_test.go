@@ -33,6 +33,7 @@ func TestTeamOperatesItsSubscriberInAnotherOutbox(t *testing.T) {
 	awaitScreen(t, "overview", "1 problem needs attention", "the mailbox is full", "Only these subscribers were checked: mail.", "All 2 outboxes answered")
 	o.await("mail", "dead ls")
 	awaitScreen(t, "subs show billing", "0 waiting, 0 running, 0 retrying, 1 exhausted")
+	awaitScreen(t, "subs show mail", "process mail-service-1") // the server reads the processes less often than the failures
 
 	ours, theirs := ids["mail"], ids["billing"]
 	for _, c := range []struct {
