@@ -109,6 +109,9 @@ func (s *slots) queueLocked(d *delivery, name string, retry bool) {
 		}
 	})
 	s.checkSurplusLocked(t)
+	if s.r.order == nil && s.waiting.surplus == s.surplus.size+1 && !s.needsMoreRoomLocked() {
+		trySend(s.surplus.blocked, struct{}{}) // the next review would be up to a second later
+	}
 }
 
 // nextTenantLocked returns the index in the turn of the tenant that gets the next free slot, or -1.

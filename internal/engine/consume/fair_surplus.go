@@ -119,18 +119,41 @@ func (s *slots) growSurplusInStalls(ctx context.Context) {
 			return
 		case <-s.surplus.blocked:
 		}
-		before, isPulled := look()
-		if isPulled || retry.Sleep(ctx, slowCall) != nil {
-			continue
+		// The stall counts from the last delivery, so that it ends after about slowCall wherever in the watch it began.
+		var last uint64
+		for still := 0; s.isBlockedBySurplus(); still++ {
+			deliveries, isPulled := look()
+			if isPulled {
+				break
+			}
+			if deliveries != last {
+				last = deliveries
+				still = 0
+			}
+			if still == stallLooks {
+				s.growSurplus()
+				break
+			}
+			if retry.Sleep(ctx, slowCall/stallLooks) != nil {
+				return
+			}
 		}
-		if after, isPulled := look(); isPulled || after != before {
-			continue
-		}
-		s.mu.Lock()
-		s.resizeSurplusLocked(true)
-		s.mu.Unlock()
-		s.signalFreed()
 	}
+}
+
+const stallLooks = 4
+
+func (s *slots) isBlockedBySurplus() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waiting.surplus > s.surplus.size
+}
+
+func (s *slots) growSurplus() {
+	s.mu.Lock()
+	s.resizeSurplusLocked(true)
+	s.mu.Unlock()
+	s.signalFreed()
 }
 
 // hasSurplus reports whether events wait because their tenant's calls are slow.
