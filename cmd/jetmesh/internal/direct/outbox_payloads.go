@@ -27,9 +27,9 @@ func newOutboxKeepPayloads(s *settings.Settings) *cobra.Command {
 		ValidArgs: []string{string(sharedpayload.Once), string(sharedpayload.PerCopy)},
 		Long: `Keep a published payload once, in the topic log, or in each subscriber's copy too.
 
-With once, a new copy gives up its payload when it is handled. That saves disk, and jetmesh reads the
-payload from the log. Releases before 0.8 cannot, so the command refuses while it sees such a process.
-It cannot see all of them: upgrade every program and every copy of jetmesh first.
+With once, a new copy gives up its payload when it is handled. That saves disk, and jetmesh reads
+the payload from the log. Releases before 0.8 cannot, so the command refuses while it sees such a
+process. It cannot see all of them: upgrade every program and every copy of jetmesh first.
 
 With per-copy, each copy gets its payload back, which needs the disk again. Run it before you go back
 to 0.7. Both are safe to repeat, and services can keep running.
