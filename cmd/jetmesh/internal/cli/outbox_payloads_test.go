@@ -86,6 +86,24 @@ func TestCommandsAnswerAlikeIfPayloadsAreKeptOnce(t *testing.T) {
 	}
 }
 
+// "Go live" switches an outbox before its first relay, with the relay's NATS URL.
+func TestNewMeshKeepsPayloadsOnce(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	setVariable(t, "JETMESH_DATABASE_URL", in.Pool.Config().ConnString())
+	setVariable(t, "JETMESH_NATS_URL", in.roles.URL(mesh.RoleRelay))
+	setVariable(t, "JETMESH_ADMIN_NATS_URL", in.roles.URL(mesh.RoleAdmin))
+	for _, line := range []string{"setup", "outbox keep-payloads once"} {
+		if code, out, errs := runCommand(t, strings.Fields(line)...); code != exitOK {
+			t.Fatalf("jetmesh %s: exit code %d, %s%s", line, code, out, errs)
+		}
+	}
+	var mode string
+	if err := in.Pool.QueryRow(t.Context(), `select keep_payloads from mesh.meta`).Scan(&mode); err != nil || mode != "once" {
+		t.Errorf("the mode is %q, %v", mode, err)
+	}
+}
+
 func TestKeepPayloadsOnceRefusesOnlyRunningOlderProcesses(t *testing.T) {
 	t.Parallel()
 	in, ctx := newInstallation(t), t.Context()
