@@ -11,7 +11,17 @@ import (
 )
 
 // DB runs each call as one read committed transaction, in one round trip.
-type DB struct{ Pool *pgxpool.Pool }
+type DB struct {
+	Pool    *pgxpool.Pool
+	planner string // further settings of Query and QueryRow
+}
+
+// ByIndex returns a Querier for tables that grow quickly. Postgres may keep a plan that it made while such a table was
+// empty, and that plan would read the whole table each time.
+func (db DB) ByIndex() Querier {
+	db.planner = `, set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`
+	return db
+}
 
 // A Querier is a [DB], or a transaction that began with this package's options.
 type Querier interface {
@@ -62,9 +72,16 @@ func (db DB) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.Comm
 	return tag, db.Send(ctx, b)
 }
 
+// newQuery is [NewBatch] with the settings for the planner.
+func (db DB) newQuery() *pgx.Batch {
+	b := NewBareBatch()
+	b.Queue(`select ` + Overrides + db.planner)
+	return b
+}
+
 // Query is like [pgxpool.Pool.Query], in its own transaction.
 func (db DB) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	b := NewBatch()
+	b := db.newQuery()
 	b.Queue(sql, args...)
 	results := db.send(ctx, b)
 	_, err := results.Exec() // consume the result of BEGIN
@@ -127,7 +144,7 @@ type row struct {
 }
 
 func (r *row) Scan(dest ...any) error {
-	b := NewBatch()
+	b := r.db.newQuery()
 	b.Queue(r.sql, r.args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
 	return r.db.Send(r.ctx, b)
 }

@@ -163,7 +163,7 @@ where o.id = any($1::uuid[]) and not (o.status in ('dispatched', 'skipped') and 
 
 func (p *purger) retainedEvents(ctx context.Context, ids []string, kept time.Duration) (map[string]bool, error) {
 	var found []string
-	if err := p.db.QueryRow(ctx, p.cfg.Schema.SQL(retainedEvents), store.OnlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
+	if err := p.db.ByIndex().QueryRow(ctx, p.cfg.Schema.SQL(retainedEvents), store.OnlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
 		return nil, fmt.Errorf("look for unsettled events: %w", err)
 	}
 	set := make(map[string]bool, len(found))

@@ -82,7 +82,7 @@ func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...an
 	scan := func(row pgx.CollectableRow) (u unsettledRow, err error) {
 		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq, &u.payload)
 	}
-	list, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.highestMarked.Load()}}, args...)...)
+	list, err := store.QueryAll(ctx, r.db.ByIndex(), scan, r.cfg.Schema.SQL(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.highestMarked.Load()}}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
@@ -96,7 +96,7 @@ func (r *reclaimer) queryUnsettled(ctx context.Context, where string, args ...an
 func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
 	var marked int64 // the next query is the only one that scans the whole backlog
 	const lastMarked = `select coalesce(max(seq) filter (where status = 'dispatching'), 0) from {{schema}}.outbox where seq >= $1`
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
+	if err := r.db.ByIndex().QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
 		return fmt.Errorf("look for sent rows: %w", err)
 	}
 	r.highestMarked.Store(marked)

@@ -346,7 +346,7 @@ func (r *recovery) mayHaveMissedOutcome(ctx context.Context, it *item, stored ti
 	}
 	const isNewer = `select exists (select from {{schema}}.outbox where id = $1 and created_at > now() - $2::float8 * interval '1 s')`
 	var remade bool
-	err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(isNewer), it.event.ID, (r.m.Now().Sub(stored) - clockskew.Processes).Seconds()).Scan(&remade)
+	err := r.db.ByIndex().QueryRow(ctx, r.cfg.Schema.SQL(isNewer), it.event.ID, (r.m.Now().Sub(stored) - clockskew.Processes).Seconds()).Scan(&remade)
 	if err != nil || !remade {
 		return false, err
 	}

@@ -41,7 +41,7 @@ func (s *decisionSweeper) restoreSkipsOf(ctx context.Context, consumer string, a
 		return id, err
 	}
 	for {
-		ids, err := store.QueryAll(ctx, s.db, scan, s.cfg.Schema.SQL(selectSkipped), consumer, last, int64(ackFloor), store.MaxDecisionBatch)
+		ids, err := store.QueryAll(ctx, s.db.ByIndex(), scan, s.cfg.Schema.SQL(selectSkipped), consumer, last, int64(ackFloor), store.MaxDecisionBatch)
 		if err != nil || len(ids) == 0 {
 			return err
 		}

@@ -43,7 +43,7 @@ func (s *settler) failuresWithoutRows(ctx context.Context, got []outcomeMsg) ([]
 	if len(ids) == 0 {
 		return failures, nil
 	}
-	missing, err := store.QueryAll(ctx, s.db, pgx.RowTo[string], s.cfg.Schema.SQL(idsWithoutRows), store.UUIDs(ids))
+	missing, err := store.QueryAll(ctx, s.db.ByIndex(), pgx.RowTo[string], s.cfg.Schema.SQL(idsWithoutRows), store.UUIDs(ids))
 	if err != nil {
 		return nil, fmt.Errorf("look for the rows of failed events: %w", err)
 	}

@@ -118,7 +118,7 @@ func await[T comparable](e *env, want T, sql string, args ...any) {
 
 func (e *env) awaitNumbered() {
 	e.t.Helper()
-	await(e, 0, `select count(*) from mesh.topic_event where position is null`)
+	await(e, true, `select min(seq) is null from mesh.topic_event where position is null`) // reads one row, for tests that count reads
 }
 
 const copiesOf = `select count(*) from mesh.outbox where consumer = $1`

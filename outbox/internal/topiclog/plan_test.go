@@ -42,6 +42,9 @@ func TestStepsReadFewRowsWhateverTheStatisticsSay(t *testing.T) {
 	stop()
 	e.TableScans(tables...) // waits for the statistics
 	for _, table := range []string{"topic_event", "outbox"} {
+		if read := scan[int](e, `select seq_tup_read from pg_stat_user_tables where relname = $1`, table); read >= others {
+			t.Errorf("%d rows of %s were read without an index", read, table)
+		}
 		read := scan[int](e, `select idx_tup_fetch + seq_tup_read from pg_stat_user_tables where relname = $1`, table)
 		if read > others*steps/2 {
 			byIndex := scan[string](e, `select string_agg(indexrelname || ' ' || idx_tup_fetch, ', ') from pg_stat_user_indexes where relname = $1`, table)
