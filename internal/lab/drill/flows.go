@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/lab/drill/workload"
 )
 
@@ -47,7 +48,22 @@ type FlowEffect struct {
 type NamedFlow struct {
 	ID      string
 	Flagged bool
-	MovedAt time.Time // its last move before the failover, which a late answer puts after its end; 1970 if unknown
+	History []flowstate.Entry
+}
+
+// movedAt returns when the flow last moved before it was named. A late answer puts that after the flow's end.
+func (f *NamedFlow) movedAt() (before time.Time) {
+	var last time.Time
+	for _, e := range f.History {
+		switch e.Kind {
+		case flowstate.EntryFailover:
+			before = last
+		case flowstate.EntryDuplicate, flowstate.EntryLate, flowstate.EntryForeign:
+		default:
+			last = e.At
+		}
+	}
+	return before
 }
 
 // A LeftFlow is a flow that was not purged.
@@ -74,7 +90,7 @@ const (
 func (d *drill) purgeFlows(ctx context.Context) (err error) {
 	d.namedFlows, err = queryAll[NamedFlow](ctx, d, `
 		with due as (update mesh.scheduled set not_before = now() where id in (`+purgeTimers+`))
-		select `+flowName+`, problem is not null and state <> 'dead', case when since <= failover_at then since else 'epoch' end
+		select `+flowName+`, problem is not null and state <> 'dead', history
 		from mesh.flow where failover_at is not null or problem = 'mismatch'`)
 	return err
 }
@@ -158,11 +174,11 @@ func (o *oracle) checkFlow(f StartedFlow, end FlowEnd, effects []FlowEffect, nam
 		counts.FailedOver++
 	}
 	lastMove := end.At
-	if named && naming.MovedAt.After(lastMove) {
-		lastMove = naming.MovedAt
+	if named && naming.movedAt().After(lastMove) {
+		lastMove = naming.movedAt()
 	}
 	near := inFlightDuring(o.e.Failovers, Row{CreatedAt: f.StartedAt.Add(-nearFailover), UpdatedAt: lastMove.Add(nearFailover)})
-	if named && !near && !inFlightDuring(o.e.Recoveries, Row{CreatedAt: f.StartedAt, UpdatedAt: end.At}) {
+	if named && !near && !inFlightDuring(o.e.Recoveries, Row{CreatedAt: f.StartedAt, UpdatedAt: lastMove}) {
 		o.addFinding("flow-named", "", "%s is named, but was open from %s to %s, far from any failover", f.ID, f.StartedAt.Format(time.TimeOnly), end.At.Format(time.TimeOnly))
 	}
 	var got []int // a step for its effect, and the negative for its undo

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/lab/drill/workload"
 )
 
@@ -66,11 +67,18 @@ func TestOracleLetsAFailoverNameAFlowThatALateAnswerMoved(t *testing.T) {
 	t.Parallel()
 	ended := time.Now()
 	failover := ended.Add(time.Minute)
-	for movedAt, want := range map[time.Time]bool{ended: true, failover.Add(-time.Second): false} {
-		e := Evidence{Failovers: []span{{failover, failover}}, Flows: FlowEvidence{
+	checkpoint := failover.Add(-40 * time.Second)
+	for movedAt, want := range map[time.Time]bool{ended: true, checkpoint.Add(time.Second): false, failover.Add(-time.Second): false} {
+		history := []flowstate.Entry{
+			{At: movedAt, Kind: flowstate.EntryUndoDone},
+			{At: failover, Kind: flowstate.EntryDuplicate},
+			{At: failover, Kind: flowstate.EntryFailover},
+			{At: failover.Add(time.Second), Kind: flowstate.EntryUndoDone},
+		}
+		e := Evidence{Failovers: []span{{failover, failover}}, Recoveries: []span{{checkpoint, failover}}, Flows: FlowEvidence{
 			Started: []StartedFlow{{ID: "f", StartedAt: ended}},
 			Ends:    []FlowEnd{{ID: "f", At: ended}},
-			Named:   []NamedFlow{{ID: "f", MovedAt: movedAt}},
+			Named:   []NamedFlow{{ID: "f", History: history}},
 		}}
 		if got := slices.ContainsFunc(Judge(e), func(f Finding) bool { return f.Rule == "flow-named" }); got != want {
 			t.Errorf("moved %s before the failover: got a finding: %t, want %t", failover.Sub(movedAt), got, want)
