@@ -151,12 +151,15 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, stop := p.Handle(mesh.Tap("hook_1", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)))
-	meshtest.Await(t, "the tap to have begun", func() bool {
-		_, err := m.JetStream().Consumer(t.Context(), m.Names.EventsStream(), m.Names.TapDurable("hook_1"))
-		return err == nil
-	})
+	tap, stop := p.Handle(mesh.Tap("hook_1", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)))
+	if err := tap.WaitStarted(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	stop()
+	meshtest.Await(t, "the tap's last pull to end", func() bool { // doctor takes it for a process
+		durable, err := m.JetStream().Consumer(t.Context(), m.Names.EventsStream(), m.Names.TapDurable("hook_1"))
+		return err == nil && durable.CachedInfo().NumWaiting == 0
+	})
 	_, by := examine(t, p.cfg)
 	expect(t, by, "webhooks", doctor.OK, "no endpoint is disabled")
 	if f := expect(t, by, "subscription.lag hook_1", doctor.Warning, "has no process"); !strings.Contains(f.Advice, "role webhook") {
