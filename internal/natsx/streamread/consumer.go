@@ -22,7 +22,7 @@ type consumer struct {
 	messages chan delivery
 	failed   chan error // receives at most one error; no message follows it
 	it       jetstream.MessagesContext
-	stopped  chan struct{}
+	stopPump context.CancelFunc
 	pumping  sync.WaitGroup
 }
 
@@ -33,7 +33,7 @@ type delivery struct {
 
 // newConsumer creates a consumer that starts at the stream sequence from.
 func (s Source) newConsumer(ctx context.Context, stream jetstream.Stream, from uint64) (*consumer, error) {
-	c := &consumer{s: s, name: "read_" + nuid.Next(), messages: make(chan delivery, 64), failed: make(chan error, 1), stopped: make(chan struct{})}
+	c := &consumer{s: s, name: "read_" + nuid.Next(), messages: make(chan delivery, 64), failed: make(chan error, 1)}
 	made, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 		Name: c.name, FilterSubject: s.Subject, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
 		AckPolicy: jetstream.AckNonePolicy, MaxDeliver: 1, HeadersOnly: s.HeadersOnly, MemoryStorage: true, Replicas: 1, InactiveThreshold: inactiveThreshold,
@@ -46,16 +46,19 @@ func (s Source) newConsumer(ctx context.Context, stream jetstream.Stream, from u
 		c.deleteFromServer(ctx)
 		return nil, fmt.Errorf("read stream %s: %w", s.Stream, err)
 	}
-	c.pumping.Go(c.pump)
+	pumping, stopPump := context.WithCancel(context.Background())
+	c.stopPump = stopPump
+	c.pumping.Go(func() { c.pump(pumping) })
 	return c, nil
 }
 
 // pump forwards messages to c.messages. A gap in the consumer sequence means that a message was lost in transit, and
 // fails the consumer.
-func (c *consumer) pump() {
+func (c *consumer) pump(ctx context.Context) {
 	fail := func(err error) { c.failed <- fmt.Errorf("read stream %s: %w", c.s.Stream, err) }
 	for count := uint64(1); ; count++ {
-		msg, err := c.it.Next()
+		// Stop does not wake Next if the connection closed while the iterator was being made.
+		msg, err := c.it.Next(jetstream.NextContext(ctx))
 		if err != nil {
 			fail(err)
 			return
@@ -72,7 +75,7 @@ func (c *consumer) pump() {
 		m := delivery{Message{Subject: msg.Subject(), Header: msg.Headers(), Data: msg.Data(), Seq: meta.Sequence.Stream, Time: meta.Timestamp}, meta.NumPending}
 		select {
 		case c.messages <- m:
-		case <-c.stopped:
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -80,7 +83,7 @@ func (c *consumer) pump() {
 
 // stop stops the pump and deletes the consumer.
 func (c *consumer) stop(ctx context.Context) {
-	close(c.stopped)
+	c.stopPump()
 	c.it.Stop()
 	c.pumping.Wait()
 	c.deleteFromServer(ctx)
