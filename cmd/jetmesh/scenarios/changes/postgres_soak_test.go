@@ -105,6 +105,8 @@ func TestSoakChangesOfPostgres(t *testing.T) {
 
 	t.Log("a promoted base backup")
 	stop()
+	// The new server cannot prove that it has the effects of events in flight.
+	c.Check(c.Pool.QueryRow(t.Context(), `select array_agg(id::text) from mesh.outbox where status in ('dispatching', 'failed')`).Scan(&c.Unsure))
 	standby := pgtest.Standby(t, next)
 	c.Check(errors.Join(next.Kill(), standby.Promote(t.Context())))
 	goOn(standby.URL("postgres"), nil)
