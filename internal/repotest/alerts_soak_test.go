@@ -84,6 +84,7 @@ type town struct {
 
 	relay, services *program
 	stopRelay       func()
+	removeRule      func() // the one whose receiver answers 404
 	shop            *meshtest.Shop
 	api             string      // URL of the admin API
 	gone            atomic.Bool // the webhook's receiver answers 410
@@ -166,7 +167,7 @@ func newTown(t *testing.T) *town {
 	commands.Handle(command.OnRaw("payment", mesh.AnyType, func(context.Context, command.Delivery[[]byte]) error { return nil }))
 	w.env.Run("commands", commands.Run)
 	w.shop = w.env.Shop()
-	w.services = newProgram(t, append(w.shop.Collectors(), handlers.Collector(), commands.Collector(), hooks)...)
+	w.services = newProgram(t, w.shop.Collector(), handlers.Collector(), commands.Collector(), hooks)
 
 	a, err := admin.New(admin.Config{DB: w.env.Pool, Mesh: w.m, Anonymous: true, Logger: w.env.Log,
 		Notify: notify.Config{HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, Attempts: 1}})
@@ -176,9 +177,14 @@ func newTown(t *testing.T) *town {
 	w.api = "http://" + l.Addr().String()
 	w.env.Run("admin", a.Run)
 	w.env.Run("admin's socket", func(ctx context.Context) error { return a.Serve(ctx, l) })
-	_, err = a.Service.Notifier.Rules.Create(t.Context(), notify.Rule{Name: "on call", Enabled: true, Source: "outbox.dispatch-failed", Consumer: "orders", Type: "order.lost",
+	rules := a.Service.Notifier.Rules
+	rule, err := rules.Create(t.Context(), notify.Rule{Name: "on call", Enabled: true, Source: "outbox.dispatch-failed", Consumer: "orders", Type: "order.lost",
 		Receivers: []notify.Receiver{{Kind: notify.KindWebhook, Target: w.api + "/no-such-hook"}}}, "test")
 	w.must(err)
+	w.removeRule = func() {
+		_, err := rules.Remove(t.Context(), rule.ID, 0)
+		w.must(err)
+	}
 
 	w.prom = promtest.Start(t, "../..", w.config(map[string]*program{"relay": w.relay, "services": w.services, "admin": newProgram(t, a.Collector())}))
 	return w
@@ -373,6 +379,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 			e.AggregateID = "dies"
 			id := w.env.Write(e)[0].Row.ID
 			return func() {
+				w.removeRule()
 				_, err := operator.Skip(ctx, id, outbox.Action{By: "test"})
 				w.must(err)
 			}
@@ -402,8 +409,13 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 	}
 	w.await("all to be well again", quiet)
 
-	// These find nothing in a mesh that is well.
-	empty := map[string]bool{"Firing alerts": true, "Disabled endpoints": true, "Lagging subscribers": true}
+	empty := map[string]bool{
+		// These find nothing in a mesh that is well.
+		"Firing alerts": true, "Disabled endpoints": true, "Lagging subscribers": true,
+		// The town has neither webhook queues nor flows.
+		"Events waiting in webhook queues": true, "Oldest event in webhook queues": true,
+		"Open flows": true, "Stuck flows": true, "Dropped events per second": true,
+	}
 	for _, p := range readDashboard(t) {
 		for _, target := range p.Targets {
 			if n := w.prom.Query(query(target.Expr)); n == 0 != empty[p.Title] {

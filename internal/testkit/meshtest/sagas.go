@@ -54,10 +54,8 @@ func (e *Env) Shop() *Shop {
 	return s
 }
 
-// Collectors returns the Prometheus collectors of the shop's executor and relay.
-func (s *Shop) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{s.x.Collector(), s.x.Relay().Collector()}
-}
+// Collector returns the Prometheus collector of the shop's executor and relay.
+func (s *Shop) Collector() prometheus.Collector { return s.x.Collector() }
 
 func (s *Shop) undo() error {
 	if s.mended.Load() {
