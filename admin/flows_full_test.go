@@ -3,14 +3,17 @@
 package admin_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
@@ -292,4 +295,46 @@ func TestOverviewNamesAFlowThatIsUnsubscribed(t *testing.T) {
 		return err == nil && len(removed) > 0
 	})
 	serve(t, env).awaitText(base+"/overview", "topic_unsubscribed")
+}
+
+// beforeFlowLock calls its function before a statement locks a flow.
+type beforeFlowLock func()
+
+func (f beforeFlowLock) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	if strings.Contains(q.SQL, "id = $1::uuid for update") && strings.Contains(q.SQL, ".flow ") {
+		f()
+	}
+	return ctx
+}
+
+func (beforeFlowLock) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func TestRetryOfAFlowSucceedsIfTheReplayedRequestIsAnsweredFirst(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	plain, conditional := shop.Failing("O-1"), shop.Failing("O-2")
+	var retried atomic.Pointer[string]
+	config := env.Pool.Config()
+	config.ConnConfig.Tracer = beforeFlowLock(func() { shop.Await(*retried.Load(), "done") })
+	slow, err := pgxpool.NewWithConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(slow.Close)
+	s := serve(t, env, func(cfg *admin.Config) { cfg.DB = slow })
+	defer s.stop()
+	s.awaitText(flowsPath+"/"+plain, "dead_letter")
+	s.awaitText(flowsPath+"/"+conditional, "dead_letter")
+	version := s.ask("GET", flowsPath+"/"+conditional, "").header.Get("ETag")
+	shop.Mend()
+	for id, headers := range map[string][]string{plain: nil, conditional: {"If-Match: " + version}} {
+		retried.Store(&id)
+		r := s.ask("POST", flowsPath+"/"+id+"/retry", "{}", headers...)
+		if r.status != 200 || decode[client.FlowDetail](t, r.body).State != "done" {
+			t.Errorf("with the headers %q: got %s; want 200 and the finished flow", headers, r)
+		}
+	}
+	if r := s.ask("POST", flowsPath+"/"+plain+"/retry", "{}"); !r.is(409, "illegal_transition") {
+		t.Errorf("a second retry: got %s; want 409", r)
+	}
 }

@@ -119,8 +119,14 @@ func (s *Handlers) act(ctx context.Context, id, name, ifMatch, reason string) (h
 	if err == nil && name == flowstate.ActionRetry && row.Allows(name) == nil {
 		action.Resent, err = s.replayRequest(ctx, &row.Flow, action)
 	}
+	if action.Resent {
+		action.IfVersion = row.Version // the retry must not apply to a later step
+	}
 	if err == nil {
 		row, err = s.Flows().Act(ctx, id, action)
+	}
+	if action.Resent && errors.Is(err, flowstore.ErrChanged) { // the replay has worked, and its answer came first
+		row, err = s.Flows().Get(ctx, id)
 	}
 	if refused, ok := errors.AsType[*flowstore.StateError](err); ok {
 		if now, err := s.Flows().Get(ctx, id); err == nil {
