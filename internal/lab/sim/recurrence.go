@@ -228,10 +228,11 @@ func endRecurrence(w *world) {
 	w.adoptOccurrences(false)
 }
 
-// pauseSchedules also pauses those that a process declares later.
+// pauseSchedules also pauses those that a process declares later. It locks the table before any row, since the other order
+// deadlocks with a process that is changing a schedule.
 const pauseSchedules = `
-update mesh.recurring set paused = true, check_at = null;
-alter table mesh.recurring alter column paused set default true, alter column check_at set default null`
+alter table mesh.recurring alter column paused set default true, alter column check_at set default null;
+update mesh.recurring set paused = true, check_at = null`
 
 // checkOccurrences: each time of a schedule makes one event, unless an outage, its rules or an operator explain a gap.
 func checkOccurrences(w *world, f *facts) {
