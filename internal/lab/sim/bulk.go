@@ -50,5 +50,8 @@ func giveUp(w *world, l line) bool {
 		w.register(registration{consumer: consumer, kind: kind, asked: time.Now(), ends: true}, true, err)
 	}
 	w.disturb(anyMark)
+	if consumer == "flow-ship" && err == nil {
+		stateOf[flowState](w).givenUp = true
+	}
 	return done != outbox.GivenUp{}
 }

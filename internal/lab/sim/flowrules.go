@@ -16,6 +16,7 @@ type flowState struct {
 	callers    sync.Map             // of the payments that wait for a person, by mark
 	disturbed  map[string]time.Time // when an operator last held up the events of a mark, or of anyMark
 	rebuilding bool                 // the command has not finished, and must be run again
+	givenUp    bool                 // an operator has unsubscribed the flows' consumer
 }
 
 type flowRecord struct {
@@ -123,7 +124,7 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 		return unused && (w.settings["late"] == "flag" || r.steps == "all" || mixed) || meddled
 	case "mismatch":
 		older := state.countParcels(r.order, w.began, r.began) > 0 || slices.Contains(state.mislaid, r.order) // it may have been meant for the flow
-		return older && f.balance("undone", r.mark) > 0 || meddled || mixed
+		return (older || state.givenUp) && f.balance("undone", r.mark) > 0 || meddled || mixed
 	case "": // it is overdue
 		return waited && unrepaired
 	}
