@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,6 +36,9 @@ type gateway struct {
 	*shop
 	mended        atomic.Bool
 	running, most atomic.Int64
+
+	timeoutsMu sync.Mutex
+	timeouts   []string // their tenants
 }
 
 func (g *gateway) call(ctx context.Context, d mesh.Delivery[int]) error {
@@ -44,11 +48,21 @@ func (g *gateway) call(ctx context.Context, d mesh.Delivery[int]) error {
 	}
 	if strings.HasPrefix(d.Headers["tenant"], "hanging") && !g.mended.Load() {
 		<-ctx.Done()
+		g.timeoutsMu.Lock()
+		defer g.timeoutsMu.Unlock()
+		g.timeouts = append(g.timeouts, d.Headers["tenant"])
 		return ctx.Err()
 	}
 	g.note(d.Data)
 	time.Sleep(gatewayCall)
 	return nil
+}
+
+func (g *gateway) hasTimedOutTwice(tenant string) bool {
+	g.timeoutsMu.Lock()
+	defer g.timeoutsMu.Unlock()
+	first := slices.Index(g.timeouts, tenant)
+	return slices.Contains(g.timeouts[first+1:], tenant)
 }
 
 func (g *gateway) serve(sub mesh.Subscription) *mesh.Mesh {
@@ -108,8 +122,11 @@ func TestHangingTenantsLeaveTheOthersTheirShare(t *testing.T) {
 				}
 				s.write("busy", "", 500)
 				time.Sleep(2*gatewayTimeout + time.Second)
-				if c.pool > 0 {
-					time.Sleep(gatewayTimeout) // fewer slots need longer for two failures of each tenant
+				if c.pool > 0 { // fewer slots need longer for two failures of each tenant
+					for n := range c.hanging {
+						meshtest.Await(s.t, "two failures", func() bool { return g.hasTimedOutTwice(fmt.Sprint("hanging", n)) })
+					}
+					time.Sleep(gatewayTimeout) // for the calls that began before
 				}
 				if used := g.slotsInUse(gatewayTimeout); used < c.usable/3 {
 					s.t.Errorf("the busy tenant has %.1f of %.0f slots, want a third", used, c.usable)

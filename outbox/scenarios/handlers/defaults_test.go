@@ -180,12 +180,14 @@ func TestQuickSubscriberWaitsOnlyOnceAfterARestartInAHang(t *testing.T) {
 		pool := poolOf(t, env, 4)
 		env.Mesh.DrainTimeout = time.Second
 		var calls, ended atomic.Int64
+		var firstHang atomic.Pointer[time.Time] // of "some"
 		hang := func(ctx context.Context) error {
 			defer ended.Add(1)
 			return hangUntilCutOff(ctx)
 		}
 		subs := []mesh.Subscription{subscriberOn(pool, "quick", returnAtOnce), subscriberOn(pool, "some", func(ctx context.Context) error {
 			if calls.Add(1)%3 == 0 {
+				firstHang.CompareAndSwap(nil, new(time.Now()))
 				return hang(ctx)
 			}
 			return nil
@@ -207,7 +209,9 @@ func TestQuickSubscriberWaitsOnlyOnceAfterARestartInAHang(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		time.Sleep(31 * time.Second)
-		for range 20 {
+		// A slow call is remembered for ten times its length. Afterwards "some" may pass for quick again.
+		forgotten := firstHang.Load().Add(11 * 30 * time.Second)
+		for time.Until(forgotten) > 3*time.Second {
 			began := time.Now()
 			awaitQuick()
 			if waited := time.Since(began); waited > 3*time.Second {
