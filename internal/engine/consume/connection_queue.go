@@ -64,7 +64,7 @@ type shareTurn struct {
 	member  *shareMember
 	granted chan struct{}
 
-	began, charged time.Time // zero until it has connected, so that an outage makes nobody slow
+	began, charged time.Time // zero until its call begins: an outage makes nobody slow, and a pause nobody quick
 }
 
 func (t *shareTurn) isFailing() bool { return t.tenant != nil && t.tenant.failing.Load() }
@@ -119,19 +119,24 @@ func (t *shareTurn) leaveQueueLocked() (waited bool) {
 }
 
 func (t *shareTurn) beginLocked() {
-	t.began = time.Now()
-	t.charged = t.began
+	if t.began.IsZero() { // each event of a batch begins it
+		t.began = time.Now()
+		t.charged = t.began
+	}
 }
 
 func (t *shareTurn) endLocked() {
+	t.member.turns--
+	removeFirst(&t.member.share.running, t)
+	if t.began.IsZero() {
+		return
+	}
 	now := time.Now()
 	t.chargeLocked(now)
 	party := t.party()
 	party.forgetSlowCalls(now)
 	party.quick = len(party.slowUntil) == 0
 	party.wasQuick = party.wasQuick || party.quick
-	t.member.turns--
-	removeFirst(&t.member.share.running, t)
 }
 
 // chargeLocked adds the time since the last charge to the turn's party.

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"jetmesh/internal/engine/sibling"
 )
 
 // A modelPool plays calls on a poolShare, and keeps its own books of them.
@@ -292,5 +295,33 @@ func TestHangOfATenantThatTurnsOutToFailDoesNotKeepItsSubscriberSlow(t *testing.
 				t.Errorf("the slow tenant fails: %t, but another tenant gets the connection for quick calls: %t", fails, granted)
 			}
 		})
+	}
+}
+
+type idleDatabase struct{ sibling.Database }
+
+func (idleDatabase) Acquire(context.Context) sibling.Connection { return noConnection{} }
+
+// A delivery gives its connection back unused after a pause, a skip, or a wait that has ended as its turn came.
+func TestOnlyACallShowsThatASubscriberIsQuick(t *testing.T) {
+	t.Parallel()
+	for _, calls := range []bool{true, false} {
+		p := newModelPool(t, 4, 2)
+		m := p.share.members[0]
+		conn := gatedDatabase{Database: idleDatabase{}, member: m}.Acquire(t.Context())
+		if calls {
+			conn.Attach(t.Context())
+		}
+		conn.Release()
+		guest := &shareMember{share: p.share, guest: true}
+		p.share.members = append(p.share.members, guest)
+		rival, _ := p.askAtOnce(p.share.members[1], nil)
+		p.share.change(rival.beginLocked)
+		p.share.change(rival.endLocked)
+		p.askAtOnce(guest, nil)
+		p.askAtOnce(guest, nil)
+		if _, granted := p.askAtOnce(m, nil); granted != calls {
+			t.Errorf("its handler was called: %t, but it gets the connection for quick calls: %t", calls, granted)
+		}
 	}
 }

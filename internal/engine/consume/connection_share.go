@@ -171,10 +171,7 @@ func (db gatedDatabase) Acquire(ctx context.Context) sibling.Connection {
 		return noConnection{}
 	}
 	p.change(func() { p.connecting = append(p.connecting, db.Database) })
-	defer p.change(func() {
-		removeFirst(&p.connecting, db.Database)
-		t.beginLocked()
-	})
+	defer p.change(func() { removeFirst(&p.connecting, db.Database) })
 	return gatedConnection{db.Database.Acquire(ctx), t}
 }
 
@@ -192,6 +189,13 @@ func (db gatedDatabase) Outage() string {
 type gatedConnection struct {
 	sibling.Connection
 	turn *shareTurn
+}
+
+func (c gatedConnection) Attach(ctx context.Context) context.Context {
+	shares.Lock()
+	c.turn.beginLocked()
+	shares.Unlock()
+	return c.Connection.Attach(ctx)
 }
 
 func (c gatedConnection) Release() {
