@@ -85,7 +85,8 @@ func addEffect(ctx context.Context, tx pgx.Tx, args ...any) error {
 }
 
 func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route mesh.Route[payload], insert func(context.Context, Tx, ...any) error) mesh.Subscription {
-	one := func(ctx context.Context, tx Tx, d mesh.Delivery[payload]) error {
+	// own is the event's context, which names it as the cause. Without that, a bill that is written again is a clash.
+	one := func(ctx, own context.Context, tx Tx, d mesh.Delivery[payload]) error {
 		return i.perform(ctx, reader, d, func() error {
 			if d.Data.Script == "write" && reader == "orders" {
 				if _, err := box.Write(ctx, tx, childOf(&event{payload: d.Data}, nil).message()); err != nil {
@@ -98,7 +99,7 @@ func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route
 				}
 			}
 			if d.Data.Script == billScript && reader == "orders" && i.world.hasShop() {
-				if _, err := box.Write(ctx, tx, billOf(d.Data.Mark)); err != nil {
+				if _, err := box.Write(own, tx, billOf(d.Data.Mark)); err != nil {
 					return err
 				}
 			}
@@ -106,13 +107,13 @@ func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route
 		})
 	}
 	if i.settings["batch"] == "0" {
-		return outbox.Handle(box, route, one)
+		return outbox.Handle(box, route, func(ctx context.Context, tx Tx, d mesh.Delivery[payload]) error { return one(ctx, ctx, tx, d) })
 	}
 	return outbox.HandleBatch(box, route, func(ctx context.Context, tx Tx, b mesh.Batch[payload]) error {
 		ctx, end := i.beginBatch(ctx, reader, b)
 		defer end()
 		for _, d := range b {
-			if err := one(ctx, tx, d.Delivery); err != nil {
+			if err := one(ctx, d.Context(), tx, d.Delivery); err != nil {
 				d.Fail(err)
 				break
 			}
