@@ -62,6 +62,9 @@ type Record struct {
 	// WaitReason is the text of the last run, if that came after the failure and was no attempt.
 	WaitReason string `json:"waitReason,omitempty"`
 
+	// ClashReplayed says that an operator has replayed the event after a clash, so it runs although its key has a note.
+	ClashReplayed bool `json:"clashReplayed,omitempty"`
+
 	OnExhausted sibling.Exhaustion `json:"onExhausted,omitzero"` // jetmesh's own notes about that function
 }
 

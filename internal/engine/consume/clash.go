@@ -37,11 +37,14 @@ func (e *clashError) Error() string {
 // NoteRepeat implements [sibling.Recall].
 func (w *connectionWait) NoteRepeat(keys []string) { w.d.repeat.Store(&keys) }
 
-// overridesClash reports whether an operator has replayed the event after a clash.
+// overridesClash reports whether an operator has replayed the event after a clash. A later generation does not prove
+// that, since the relay makes one too, as after a failover.
 func (d *delivery) overridesClash() bool {
-	return d.record != nil && slices.ContainsFunc(d.record.Attempts, func(a meshtype.Attempt) bool {
-		return a.ErrorCode == action.CodeClash && a.Generation < d.event.Generation
-	})
+	if d.record == nil {
+		return false
+	}
+	isClash := func(a meshtype.Attempt) bool { return a.ErrorCode == action.CodeClash }
+	return d.record.ClashReplayed || isOperatorsReplay(d.record) && slices.ContainsFunc(d.record.Attempts, isClash)
 }
 
 // checkRepeat returns the result of an event that its inbox has dropped. keys are those that the note may have.

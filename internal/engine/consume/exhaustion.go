@@ -100,10 +100,14 @@ func (d *delivery) carryFunctionOver() {
 
 // rememberReplay notes an operator's replay in a copy of the record, since the next result replaces the record's status.
 func (d *delivery) rememberReplay(rec *meshtype.Record) {
-	byOperator := rec.Status == meshtype.RecordReplaying && rec.DecidedBy != ledger.ByRelay
-	if byOperator && rec.Generation > rec.OnExhausted.Replay.Generation && d.function() != nil {
+	rec.ClashReplayed = d.overridesClash()
+	if isOperatorsReplay(rec) && rec.Generation > rec.OnExhausted.Replay.Generation && d.function() != nil {
 		rec.OnExhausted.Replay = sibling.Replay{Generation: rec.Generation, At: rec.UpdatedAt}
 	}
+}
+
+func isOperatorsReplay(rec *meshtype.Record) bool {
+	return rec.Status == meshtype.RecordReplaying && rec.DecidedBy != ledger.ByRelay
 }
 
 // withFunction returns what a run calls if its handler has a function, and the context for that.

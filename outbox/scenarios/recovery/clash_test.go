@@ -4,9 +4,11 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -176,6 +178,31 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReplayOfAClashOutlastsFailedAttempts(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.billing.Mesh.Defaults.Release = "0.8"
+		s.shop.Relay(outbox.RelayConfig{})
+		var runs atomic.Int32
+		sub := outbox.Handle(outbox.New(s.billing.Pool), charged, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+			if d.Data == 21 && runs.Add(1) <= 25 { // more attempts than a record lists
+				return errors.New("the ledger is closed")
+			}
+			return enter(ctx, tx, d)
+		})
+		sub.Backoff = mesh.Backoff{Base: 10 * time.Millisecond, Cap: 10 * time.Millisecond}
+		s.start(sub)
+		s.loseOrders()
+		s.place(2, 21)
+		s.expectAmounts(10, 20, 30, 40)
+
+		op := s.shopOperator()
+		_, err := op.Replay(s.t.Context(), s.clashes(op)[0].EventID, outbox.Action{})
+		requireNoError(s.t, err)
+		time.Sleep(time.Minute)
+		s.expectAmounts(10, 20, 21, 30, 40)
+	})
 }
 
 func TestReusedKeyIsNoClashWithoutALossOfItsEvent(t *testing.T) {
