@@ -62,7 +62,7 @@ func ResentID(base string, streamSeq uint64) string {
 	return fmt.Sprintf("%s~%d", base, streamSeq)
 }
 
-// ResentAfterAttemptID replaces a [ResentID] that the previous attempt's message has used. That happens in a recreated
+// ResentAfterAttemptID replaces a [ResentID] that an earlier attempt's message has used. That happens in a recreated
 // stream, where sequences repeat.
 func ResentAfterAttemptID(eventID string, streamSeq uint64, lastAttempt int) string {
 	return fmt.Sprintf("%s~%d", ResentID(eventID, streamSeq), lastAttempt)

@@ -84,8 +84,9 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)
 		return again(own)
-	case sameEvent && it.streamSeq == it.lostSeq && other.LastAttempt < it.event.LastAttempt:
-		// In a recreated stream, the previous message got the sequence of the one that it replaced. So it has this id too.
+	case sameEvent && it.streamSeq <= it.lostSeq && other.LastAttempt < it.event.LastAttempt:
+		// A replacement comes after the message that it replaces. So this one has replaced a message of a former stream,
+		// which had the same sequence.
 		p.s.stats.duplicateOwn.Add(1)
 		return again(wire.ResentAfterAttemptID(it.event.ID, it.streamSeq, it.event.LastAttempt))
 	case sameEvent:
