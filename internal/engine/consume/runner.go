@@ -148,11 +148,14 @@ func (r *runner) run(ctx context.Context) {
 	if r.order == nil && r.sub.FairBy != "" {
 		watch.Go(func() { r.slots.growSurplusInStalls(watching) })
 	}
+	// The limiter outlives cutOff, so that it gives back the slots of cancelled handlers.
+	limiting, stopLimiting := context.WithCancel(context.WithoutCancel(handlers))
 	if r.limiter != nil {
-		watch.Go(func() { r.limiter.Run(watching) })
+		watch.Go(func() { r.limiter.Run(limiting) })
 	}
 	defer watch.Wait()
 	defer stopWatching()
+	defer stopLimiting()
 
 	for ctx.Err() == nil {
 		var tenure context.Context // ends with the lease of an ordered subscription

@@ -87,6 +87,29 @@ func TestLimitOfRateOutlivesItsProcess(t *testing.T) {
 	}
 }
 
+func TestHandlerThatAShutdownCancelsGivesItsSlotBack(t *testing.T) {
+	t.Parallel()
+	e := meshtest.New(t)
+	e.Mesh.DrainTimeout = time.Millisecond
+	running := make(chan struct{})
+	s := mesh.Handle(mesh.RawRoute("partner", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+		close(running)
+		<-ctx.Done()
+		time.Sleep(100 * time.Millisecond) // it cleans up
+		return ctx.Err()
+	})
+	next := limitedTo(mesh.Limit{Concurrency: 1}, func() {})
+	next.AckWait = 10 * time.Minute // for this long, a slot that is not given back stays taken
+	s.Limit = next.Limit
+	s.AckWait = next.AckWait
+	_, stop := e.Handle(s)
+	writePartnerEvents(e, 1)
+	<-running
+	stop()
+	e.Handle(next)
+	e.AwaitCount(outbox.StatusDispatched, 1)
+}
+
 func init() { tier.RegisterChildMain(limitChildMain) }
 
 // limitChildMain takes the only slot and keeps it until it is killed, or its parent is.
