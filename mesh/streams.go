@@ -10,16 +10,11 @@ import (
 // each as a [TopologyError]. Its only change to an existing stream is to set an unset consumer limit, and only in the admin
 // role. Many processes may call it at once. It waits up to 30 seconds for a cluster to form or elect a leader.
 func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
-	return m.topology.ApplyTopology(ctx, t)
+	_, err := m.topology.ApplyTopology(ctx, t)
+	return err
 }
 
-// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. The list is empty if it failed before the first
-// stream, as on a server without JetStream.
-func (m *Mesh) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
-	return m.topology.ApplyStreams(ctx, t)
-}
-
-// ChangeStreams is like [Mesh.ApplyStreams], but also applies the replicas and sizes set in t to existing streams.
+// ChangeStreams is like [Mesh.ApplyTopology], but also applies the replicas and sizes set in t to existing streams.
 // sizes maps stream names to bytes and overrides t. If a server limit had lowered a durable's max_ack_pending,
 // ChangeStreams raises it as far as is now allowed.
 //

@@ -42,7 +42,7 @@ type Refilled struct {
 	OutOfOrder bool
 }
 
-// RefillOptions configures [Operator.RefillWith]. All filters that are set must match.
+// RefillOptions configures [Operator.Refill]. All filters that are set must match.
 type RefillOptions struct {
 	Types                      []string
 	AggregateType, AggregateID string
@@ -81,14 +81,10 @@ select ` + rowColumns + ` from (
 // out. A handler made with [Handle] skips events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
 // Afterwards, Refill closes the tap's gaps for the consumer within the time span, and its records of passed-over types
-// that now have a handler. After an error it is safe to run again: events sent within the server's dedupe window
-// are not sent twice.
-func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time) (Refilled, error) {
-	return o.RefillWith(ctx, subscription, consumer, from, to, RefillOptions{})
-}
-
-// RefillWith is [Operator.Refill] with options. With a filter it closes no gap.
-func (o Operator) RefillWith(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
+// that now have a handler. With a filter it closes no gap.
+//
+// After an error it is safe to run again: events sent within the server's dedupe window are not sent twice.
+func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
 	done, err := o.refill(ctx, subscription, consumer, from, to, opts, compat.RefillFrom.Old())
 	return done.Refilled, err
 }
@@ -98,7 +94,7 @@ type refillResult struct {
 	sentEarlier int // events that were first sent before the span
 }
 
-// refill is RefillWith. With sentOnly, an owner does not get the events that were sent before from.
+// refill is Refill. With sentOnly, an owner does not get the events that were sent before from.
 func (o Operator) refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions, sentOnly bool) (refillResult, error) {
 	var done refillResult
 	if err := o.schema().Check(); err != nil {

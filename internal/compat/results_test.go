@@ -308,7 +308,7 @@ func (w world) refillsOfEventThatWaited() any {
 	_, err := w.Pool.Exec(w.t.Context(), `update mesh.outbox set published_at = now() - interval '2 hours'`)
 	w.check(err)
 	from := time.Now().Add(-time.Hour)
-	done, err := outbox.Operator{DB: w.Pool, Mesh: w.Mesh}.RefillWith(w.t.Context(), "host", "host", from, from.Add(2*time.Hour), outbox.RefillOptions{})
+	done, err := outbox.Operator{DB: w.Pool, Mesh: w.Mesh}.Refill(w.t.Context(), "host", "host", from, from.Add(2*time.Hour), outbox.RefillOptions{})
 	w.check(err)
 	return done.Published
 }

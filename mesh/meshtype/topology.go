@@ -39,7 +39,7 @@ type StreamState struct {
 	Note   string // a remark about an accepted stream; usually ""
 }
 
-// States of a stream after mesh.Mesh.ApplyStreams.
+// States of a stream after the topology was applied.
 const (
 	StreamCreated = "created"
 	StreamExists  = "exists"  // the stream already existed and matches

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -193,7 +194,7 @@ func (t *Reconciler) refillTap(ctx context.Context, tap string, gap hookqueue.Ga
 	if err != nil {
 		return err
 	}
-	done, err := t.deps.Operator.Refill(ctx, tap, gap.Consumer, wide.Since, wide.Until)
+	done, err := t.deps.Operator.Refill(ctx, tap, gap.Consumer, wide.Since, wide.Until, outbox.RefillOptions{})
 	if err == nil {
 		t.log.Info().Str("subscription", tap).Str("consumer", gap.Consumer).Int("events", done.Published).Int("missing", done.Missing).
 			Msg("refilled a webhook endpoint with events that the stream no longer holds")

@@ -28,7 +28,7 @@ func newPool(t *testing.T) *Pool {
 		t.Fatal(err)
 	}
 	streams, l := topology.New(b, meshtype.Topology{}, false), ledger.New(b)
-	if err := streams.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	if _, err := streams.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	reg := registry.New(b, l)

@@ -70,7 +70,7 @@ func newRegistry(t *testing.T) *Registry {
 		t.Fatal(err)
 	}
 	sizes := meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
-	if err := topology.New(b, sizes, false).ApplyTopology(t.Context(), sizes); err != nil {
+	if _, err := topology.New(b, sizes, false).ApplyTopology(t.Context(), sizes); err != nil {
 		t.Fatal(err)
 	}
 	return New(b, ledger.New(b))

@@ -56,14 +56,9 @@ func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 	return m.compareLimitsAfter(ctx, m.VerifyTopology(ctx, m.configured))
 }
 
-// ApplyTopology creates missing streams and buckets and verifies the existing ones. See mesh.Mesh.ApplyTopology.
-func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) error {
-	_, err := m.ApplyStreams(ctx, t)
-	return err
-}
-
-// ApplyStreams is [Manager.ApplyTopology] with a result for each stream. mesh.Mesh.ApplyStreams has the full contract.
-func (m *Manager) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]meshtype.StreamState, error) {
+// ApplyTopology is mesh.Mesh.ApplyTopology with a result for each stream. The list is empty if it failed before the
+// first stream, as on a server without JetStream.
+func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) ([]meshtype.StreamState, error) {
 	return m.applyStreams(ctx, t, m.bus.RoleOr(meshtype.RoleAdmin))
 }
 

@@ -18,7 +18,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// ChangeStreams is [Manager.ApplyStreams] that also gives existing streams the replicas and sizes that t sets.
+// ChangeStreams is [Manager.ApplyTopology] that also gives existing streams the replicas and sizes that t sets.
 // mesh.Mesh.ChangeStreams has the full contract.
 func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}

@@ -29,7 +29,7 @@ func refill(w *world, l line) bool {
 	began, handled := time.Now(), w.observe()
 	err := w.direct(db, func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
 		opts := outbox.RefillOptions{ForgetNotes: forget, Inbox: outbox.Database{DB: i.home()}}
-		done, err = op.RefillWith(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
+		done, err = op.Refill(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
 		return err
 	})
 	r.refilledAt = time.Now()

@@ -19,7 +19,7 @@ var Private = sibling.Outbox.(interface {
 	MigrationSource(outbox.Schema) (migrationfile.Source, error)
 	// RefuseReplaced returns [outbox.ErrReplaced] if an adopted copy has replaced the operator's database, if it has one.
 	RefuseReplaced(context.Context, outbox.Operator) error
-	// Refill is [outbox.Operator.RefillWith]. It counts the events that were first sent before from, or with sentOnly
+	// Refill is [outbox.Operator.Refill]. It counts the events that were first sent before from, or with sentOnly
 	// leaves them out.
 	Refill(ctx context.Context, o outbox.Operator, subscription, consumer string, from, to time.Time, opts outbox.RefillOptions,
 		sentOnly bool) (done outbox.Refilled, sentEarlier int, err error)

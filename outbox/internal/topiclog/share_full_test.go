@@ -145,7 +145,7 @@ func TestReadersGetASharedPayload(t *testing.T) {
 		}
 	}
 
-	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
 	if err != nil || done.Published != 3 || done.Missing != 0 {
 		t.Fatalf("the refill: got %+v, %v", done, err)
 	}
@@ -170,7 +170,7 @@ func TestLargeSharedPayloadsAreSentAgainWhole(t *testing.T) {
 	e.exec(e.Pool, `select mesh.publish('placed', 'order', n::text, repeat('x', $2)::bytea, content_type => 'text/plain') from generate_series(1, $1::int) n`, events, size)
 	await(e, events, emptied)
 	failing.Store(1)
-	_, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	_, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
 	e.check(err)
 	meshtest.Await(t, "each payload a second time", func() bool { return whole.Load() == 2*events })
 
@@ -230,7 +230,7 @@ func TestHalfErasedEventIsNeitherSentEmptyNorRevived(t *testing.T) {
 		update mesh.outbox set `+erased+` where log_position = 2;
 		alter table mesh.topic_event enable trigger user;
 		delete from mesh.topic_event`)
-	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
 	if err != nil || done.Published != 1 || done.Missing != 2 {
 		t.Errorf("the refill: got %+v, %v; want only the third event", done, err)
 	}

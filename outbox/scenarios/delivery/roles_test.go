@@ -125,7 +125,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 		t.Fatal(err)
 	}
 	admin.AwaitStatus(skipped, outbox.StatusSkipped)
-	if _, err := op.Refill(t.Context(), "archive", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour)); err != nil {
+	if _, err := op.Refill(t.Context(), "archive", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := operator.RenameSubscription(t.Context(), "late", "later", true); err != nil {

@@ -60,7 +60,7 @@ func TestOnlyReplaysAndRefillsLackPublishedAt(t *testing.T) {
 				t.Fatal(err)
 			}
 			env.AwaitStatus(id, outbox.StatusDispatched)
-			if _, err := op.RefillWith(t.Context(), test.name, test.name, time.Now().Add(-time.Hour), time.Now().Add(time.Second), outbox.RefillOptions{}); err != nil {
+			if _, err := op.Refill(t.Context(), test.name, test.name, time.Now().Add(-time.Hour), time.Now().Add(time.Second), outbox.RefillOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			meshtest.Await(t, "the refill of "+test.name, func() bool { return runs.Load() >= 7 })

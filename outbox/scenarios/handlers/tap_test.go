@@ -95,7 +95,7 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 	}
 	for _, name := range []string{"orders", "search"} {
 		awaitRuns(name, bad, 3)
-		if _, err := op.Refill(t.Context(), name, "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour)); err != nil {
+		if _, err := op.Refill(t.Context(), name, "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		awaitRuns(name, good, 2)

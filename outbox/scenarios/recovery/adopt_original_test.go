@@ -106,10 +106,10 @@ func TestOperatorRefusesAReplacedOriginal(t *testing.T) {
 	_, err = op.Replace(ctx, id, outbox.Edit{Payload: []byte(`{}`)}, outbox.Action{})
 	refused("Replace", err)
 	refused("Redeliver", op.Redeliver(ctx, "search", id, outbox.Action{}))
-	_, err = op.Refill(ctx, "search", "orders", from, to)
+	_, err = op.Refill(ctx, "search", "orders", from, to, outbox.RefillOptions{})
 	refused("Refill", err)
-	_, err = live.RefillWith(ctx, "orders", "orders", from, to, outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: op.DB}})
-	refused("RefillWith its inbox", err)
+	_, err = live.Refill(ctx, "orders", "orders", from, to, outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: op.DB}})
+	refused("Refill its inbox", err)
 	_, err = op.GiveUp(ctx, outbox.Unwanted{Consumer: "orders"}, outbox.Action{})
 	refused("GiveUp", err)
 

@@ -169,7 +169,7 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 21, 30, 40, 50)
 
-				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now())
+				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now(), outbox.RefillOptions{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 21, 30, 40, 50)
 				if open := s.clashes(op); len(open) > 0 {

@@ -78,12 +78,12 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	before, _ := env.Row(ids[4])
 
 	op := fixture.Operator(env, m)
-	done, err := op.Refill(t.Context(), "hooks", "orders", from, to)
+	done, err := op.Refill(t.Context(), "hooks", "orders", from, to, outbox.RefillOptions{})
 	if want := (outbox.Refilled{Published: n - 3, Missing: 1}); err != nil || done != want {
 		t.Errorf("%+v, want %+v: %v", done, want, err)
 	}
 	meshtest.Await(t, "the tap to handle them", func() bool { mu.Lock(); defer mu.Unlock(); return len(got) == n-4 })
-	done, err = op.Refill(t.Context(), "hooks", "orders", from, to)
+	done, err = op.Refill(t.Context(), "hooks", "orders", from, to, outbox.RefillOptions{})
 	if want := (outbox.Refilled{Duplicate: n - 3, Missing: 1}); err != nil || done != want {
 		t.Errorf("again: %+v, want %+v: %v", done, want, err)
 	}
@@ -143,7 +143,7 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	exec(t, env, `delete from effect where event <> $1`, kept)
 	exec(t, env, `delete from mesh.inbox where event_id <> $1`, kept)
 
-	done, err := fixture.Operator(env, m).Refill(t.Context(), "orders", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	done, err := fixture.Operator(env, m).Refill(t.Context(), "orders", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
 	if want := (outbox.Refilled{Published: 4}); err != nil || done != want {
 		t.Errorf("%+v, want %+v: %v", done, want, err)
 	}

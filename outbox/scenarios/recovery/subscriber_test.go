@@ -317,7 +317,7 @@ func TestOwnersRefillHasTheEventsThatWaitedAtTheBackupAndEndsTheAlarm(t *testing
 		s.start(s.subscription())
 
 		refill := func(from time.Time) {
-			_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", from, time.Now())
+			_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", from, time.Now(), outbox.RefillOptions{})
 			requireNoError(s.t, err)
 			time.Sleep(time.Second)
 		}
@@ -338,7 +338,7 @@ func TestRefillBeforeTheSubscribersReturnPreventsTheAlarm(t *testing.T) {
 		s.shop.Relay(outbox.RelayConfig{})
 		backedUp := s.lose(s.subscription())
 		time.Sleep(time.Second)
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now())
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now(), outbox.RefillOptions{})
 		requireNoError(s.t, err)
 		s.start(s.subscription())
 		s.expectAlarm(false)
@@ -386,7 +386,7 @@ func TestRepairNamesPurgedRowsAndKeepsTheAlarmUntilAccepted(t *testing.T) {
 		}
 		s.recover(repair.Options{})
 		s.expectNotRepaired(s.awaitEnd(), "purged")
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now())
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now(), outbox.RefillOptions{})
 		requireNoError(s.t, err)
 		s.expectAlarm(true)
 		if vanished, err := repair.FindVanished(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh()), time.Time{}); err != nil || vanished.Count > 0 {
@@ -474,7 +474,7 @@ func TestTapIsToldItsRefill(t *testing.T) {
 		s.start(sub)
 		s.expectAlarm(true)
 		s.expectNotRepaired(s.recover(repair.Options{}).Subscribers[0], "jetmesh subs refill audit --consumer billing --from")
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "audit", "billing", backedUp.Add(-2*time.Hour), time.Now())
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "audit", "billing", backedUp.Add(-2*time.Hour), time.Now(), outbox.RefillOptions{})
 		requireNoError(s.t, err)
 		time.Sleep(time.Second)
 		s.expectAlarm(false)

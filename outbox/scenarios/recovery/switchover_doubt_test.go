@@ -143,7 +143,7 @@ func TestDebouncedEventsKeepWaitingInABusyMesh(t *testing.T) {
 
 func TestRefillBeforeASwitchoverIsNoLoss(t *testing.T) {
 	eachServer(t, func(t *testing.T, p *loggedPair) {
-		done, err := fixture.Operator(p.Env, p.NewMesh()).Refill(t.Context(), "flow-order", "flow-order", time.Time{}, time.Now().Add(time.Hour))
+		done, err := fixture.Operator(p.Env, p.NewMesh()).Refill(t.Context(), "flow-order", "flow-order", time.Time{}, time.Now().Add(time.Hour), outbox.RefillOptions{})
 		if err != nil || done.Published != 1 {
 			t.Fatalf("the refill returned %+v, %v", done, err)
 		}

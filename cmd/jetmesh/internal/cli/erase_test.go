@@ -224,7 +224,7 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 	m, stop := env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error { source.Store(d.Source); return nil }))
 	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
 	stop()
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Refill(ctx, "mail", "mail", row.CreatedAt.Add(-time.Hour), time.Now()); err != nil {
+	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Refill(ctx, "mail", "mail", row.CreatedAt.Add(-time.Hour), time.Now(), outbox.RefillOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the durable to count the refill", func() bool {

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -126,7 +127,7 @@ func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, size
 	if change {
 		states, err = m.ChangeStreams(ctx, t, sizes)
 	} else {
-		states, err = m.ApplyStreams(ctx, t)
+		states, err = meshaccess.Engine(m).Topology.ApplyTopology(ctx, t)
 	}
 	if change && errors.As(err, new(*mesh.FieldError)) {
 		return nil, settings.NewUsageError(err)
