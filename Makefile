@@ -36,7 +36,7 @@ pictures: postgres build # those of the console in docs/pictures, of a demo that
 	mkdir -p docs/pictures
 	go -C tools/dev run ./pictures ../../bin/jetmesh ../../docs/pictures
 
-publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.7.0 TO=URL|folder; with the whole test suite: FULL=1
+publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.9.0 TO=URL|folder; with the whole test suite: FULL=1
 	@go -C tools/dev build -o ../../bin/publish ./publish
 	@bin/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 
@@ -199,7 +199,7 @@ setup: test-postgres # all programs that tests run
 # A Go whose standard library has no known vulnerability that jetmesh reaches; make dist fails if that is no longer so.
 DIST_GO ?= go1.27.3
 
-dist: check-slow check-release # archives, packages and images of the committed state in dist/: make dist VERSION=v0.7.0
+dist: check-slow check-release # archives, packages and images of the committed state in dist/: make dist VERSION=v0.9.0
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -version "$(VERSION)" $(FLAGS)
 
 release-test: postgres test-report # builds this machine's archive, image and deb, installs and runs them

@@ -2,8 +2,7 @@ package docs
 
 import "embed"
 
-// Files are the pages, in Markdown, and their pictures. The other pages of this folder only forward paths that released
-// programs print; the console redirects those itself.
+// Files are the pages, in Markdown, and their pictures.
 //
-//go:embed README.md guide operating upgrade reference developers pictures
+//go:embed README.md guide operating reference developers pictures
 var Files embed.FS

@@ -49,6 +49,8 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the tests of upgrades build the release that stores their data
       - uses: actions/setup-go@v5
         with:
           go-version: 1.26.x
@@ -87,7 +89,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the tests of upgrades build the earlier releases
+          fetch-depth: 0 # the tests of upgrades build the releases that store their data
       - uses: actions/setup-go@v5
         with:
           go-version: 1.26.x

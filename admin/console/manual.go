@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"html/template"
 	"io/fs"
-	"net/url"
 	"path"
 	"strings"
 	"sync"
@@ -27,17 +26,14 @@ const (
 //go:embed manual.html
 var manualLayout string
 
-// A manual is the documentation, ready to be served.
-type manual struct {
-	files     map[string]asset  // by their paths below /docs/
-	redirects map[string]string // from a former page to a relative address
-}
+// A manual is the documentation, ready to be served. It holds the files by their paths below /docs/.
+type manual map[string]asset
 
 // servedManual is built at the first request, so that programs whose manual nobody reads do not pay for it.
-var servedManual = sync.OnceValues(func() (*manual, error) { return newManual(docs.Files, movedText) })
+var servedManual = sync.OnceValues(func() (manual, error) { return newManual(docs.Files) })
 
-// newManual renders all pages of a folder. The moves have the form of moved.txt.
-func newManual(folder fs.FS, moveLines string) (*manual, error) {
+// newManual renders all pages of a folder.
+func newManual(folder fs.FS) (manual, error) {
 	pages, err := readPages(folder)
 	if err != nil {
 		return nil, err
@@ -50,24 +46,19 @@ func newManual(folder fs.FS, moveLines string) (*manual, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &manual{redirects: map[string]string{}, files: map[string]asset{
+	m := manual{
 		"manual.js":   loadAsset("manual.js"),
 		"manual.css":  loadAsset("manual.css"),
 		"search.json": newAsset(".json", index),
-	}}
-
-	moves := parseMoves(moveLines, pages)
-	for former, current := range moves.homes {
-		m.redirects[former] = rootOf(former) + current + "?from=" + url.QueryEscape(former)
 	}
 	parts := partsOf(pages)
 	for name, p := range pages {
 		var out bytes.Buffer
-		view := pageView{page: p, Root: rootOf(name), Parts: parts, Notices: moves.noticesOn(name)}
+		view := pageView{page: p, Root: rootOf(name), Parts: parts}
 		if err := layout.Execute(&out, view); err != nil {
 			return nil, err
 		}
-		m.files[name] = newAsset(".html", out.Bytes())
+		m[name] = newAsset(".html", out.Bytes())
 	}
 	return m, nil
 }
@@ -75,9 +66,8 @@ func newManual(folder fs.FS, moveLines string) (*manual, error) {
 // A pageView holds the data of manual.html.
 type pageView struct {
 	*page
-	Root    string
-	Parts   []part
-	Notices []notice
+	Root  string
+	Parts []part
 }
 
 // rootOf returns the relative path from a page to the manual's folder. Addresses are relative for a console below a prefix.
@@ -99,10 +89,7 @@ func serveManual(c *fiber.Ctx) error {
 	if err != nil {
 		return err
 	}
-	if to, ok := m.redirects[name]; ok {
-		return c.Redirect(to, fiber.StatusTemporaryRedirect) // temporary, since a rollback undoes the move
-	}
-	file, ok := m.files[name]
+	file, ok := m[name]
 	if !ok {
 		return fiber.ErrNotFound
 	}

@@ -9,8 +9,6 @@ import (
 var (
 	goBlock  = regexp.MustCompile("(?s)```go\n(.*?)```")
 	listItem = regexp.MustCompile(`(?m)^([-*]|\d+\.) `)
-	// staticcheck reports no deprecated names of this module, because it takes a path without a dot for the standard library.
-	shortForm = regexp.MustCompile(`\b(outbox\.(Write|Publish|InTx|Once|Subscribe)|mesh\.(On|Subscribe)|MaxRetries)\b`)
 )
 
 // guide visits the pages of the guide, except the tutorial: cmd/jetmesh has a test that follows it step by step.
@@ -43,8 +41,8 @@ func TestGuideShowsCodeThatIsCompiled(t *testing.T) {
 				t.Errorf("%s shows code that neither examples/guide nor examples/recipes has:\n%s", path, block[1])
 			}
 		}
-		for _, name := range shortForm.FindAllString(text, -1) {
-			t.Errorf("%s uses %s: the guide teaches only the client and the four handlers", path, name)
+		if strings.Contains(text, "MaxRetries") {
+			t.Errorf("%s uses MaxRetries: the guide teaches MaxAttempts", path)
 		}
 	})
 }

@@ -83,15 +83,12 @@ func TestLinksLeadToFilesAndHeadings(t *testing.T) {
 func TestContentsListEveryPage(t *testing.T) {
 	t.Parallel()
 	contents := string(readFile(t, "../../docs/README.md"))
-	forwarded := releasedLinks(t, "printed-links.txt")
 	walk(t, ".md", func(path, _ string) {
 		name, ok := strings.CutPrefix(path, "../../docs/")
 		switch {
 		case !ok || name == "README.md":
 		case !strings.Contains(name, "/"):
-			if !slices.ContainsFunc(forwarded, func(link string) bool { return strings.HasPrefix(link, name) }) {
-				t.Errorf("docs/%s forwards no link of a release: move it into one of the folders", name)
-			}
+			t.Errorf("move docs/%s into one of the folders", name)
 		case !strings.Contains(contents, "("+name+")"):
 			t.Errorf("docs/README.md does not list %s", name)
 		}

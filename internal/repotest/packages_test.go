@@ -134,7 +134,6 @@ var packages = []string{
 	"admin/notify",
 	"admin/internal/notifyaccess",
 	"admin/backup",
-	"admin/api",
 	"admin/internal/rawjson",
 	"admin/client",
 	"internal/diagnose/subview",

@@ -206,29 +206,12 @@ func TestManualHighlightsCode(t *testing.T) {
 	})
 }
 
-func TestMovedSectionsOpenAtTheirHeadings(t *testing.T) {
-	t.Parallel()
-	b := newTab(t, serve(t, meshtest.New(t)).base, desk)
-	b.open("/docs/runbook.md#a-lost-nats-store") // moved with its page
-	b.awaitAddress("/docs/operating/runbook.md#a-lost-nats-store")
-	b.awaitHeading("A lost NATS store")
-	// These are not opened with b.open, which would wait for a page that the script leaves.
-	for link, want := range map[string]string{
-		"running.md#deploys-and-failures": "Deploys and failures", // on another page than the rest
-		"settings.md#files-of-settings":   "Files",                // renamed
-		"scheduling.md#overdue-events":    "Overdue events",       // the console of 0.3 links to it
-	} {
-		eval[bool](b, `(setTimeout(() => location.assign(%s)), true)`, "/docs/"+link)
-		b.awaitHeading(want)
-	}
-}
-
 func TestManualWorksWithoutScripts(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, serve(t, meshtest.New(t)).base, phone)
 	call(b, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
-	b.open("/docs/running.md#deploys-and-failures")
-	b.shows(".moved:target", "This section has moved to")
+	b.open("/docs/operating/runbook.md#a-lost-nats-store")
+	b.shows(":target", "A lost NATS store")
 	if eval[bool](b, `!!document.querySelector('.find')`) {
 		t.Error("the script ran")
 	}

@@ -27,7 +27,7 @@ var quickChecks = []string{
 func main() {
 	r := release{log: os.Stderr, checks: quickChecks}
 	flag.StringVar(&r.module, "module", "", "path to publish under, such as github.com/acme/jetmesh")
-	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.7.0")
+	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.9.0")
 	flag.StringVar(&r.to, "to", "", "where to: the URL of a git repository, or a folder, which is made if it does not exist")
 	full := flag.Bool("full", false, "run the whole test suite on the release, not only a few checks")
 	flag.Parse()

@@ -5,7 +5,6 @@ import { render } from 'preact';
 
 import { startTheme } from '../theme';
 import { highlightCode } from './highlight';
-import { followMoves } from './moved';
 import { Search } from './search';
 
 const root = new URL('.', (document.currentScript as HTMLScriptElement).src).pathname;
@@ -19,7 +18,6 @@ function revealCurrentPage(): void {
 
 startTheme();
 document.addEventListener('DOMContentLoaded', () => {
-  followMoves();
   const slot = document.querySelector('.search');
   if (slot) render(<Search root={root} />, slot);
   revealCurrentPage();
