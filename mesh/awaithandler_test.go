@@ -19,7 +19,7 @@ func TestShortAwaitHandlerExpires(t *testing.T) {
 			_, fn := script()
 			sub := orders(fn)
 			sub.AwaitHandler = soon
-			sub.MaxRetries = mesh.NoRetries
+			sub.MaxAttempts = 1
 			sub.Ordered = inOrder
 			e.handle(sub)
 			ev := e.event("orders")

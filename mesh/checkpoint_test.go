@@ -76,8 +76,8 @@ func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 		e := start(t)
 		h, fn := script()
 		failing, fails := script(mesh.RetryAfter(time.Hour, errBoom), nil)
-		sub, name := mesh.OnRaw("orders", mesh.AnyType, fn), "own_orders"
-		other := mesh.OnRaw("orders", "failing", fails)
+		sub, name := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), "own_orders"
+		other := mesh.Handle(mesh.RawRoute("orders", "failing"), fails)
 		if kind == mesh.KindTap {
 			sub = mesh.Tap("orders", sub)
 			other = mesh.Tap("orders", other)
@@ -230,7 +230,7 @@ func TestOfTwoOwnersInOneInstantOneIsRefused(t *testing.T) {
 		meshes := make([]*mesh.Mesh, owners)
 		for i := range meshes {
 			meshes[i] = e.mesh(mesh.Config{})
-			meshes[i].Handle(with(mesh.OnRaw(consumer, ordered, nothing), func(s *mesh.Subscription) { s.Name = fmt.Sprintf("%s-%d", consumer, i) }))
+			meshes[i].Handle(with(mesh.Handle(mesh.RawRoute(consumer, ordered), nothing), func(s *mesh.Subscription) { s.Name = fmt.Sprintf("%s-%d", consumer, i) }))
 		}
 		refused := make(chan error, owners)
 		begin := make(chan struct{})
@@ -267,12 +267,12 @@ func TestClaimOutlivesItsDurable(t *testing.T) {
 	e := start(t)
 	e.bind(orders(nothing))
 	e.deleteDurable("own_orders")
-	other := with(mesh.OnRaw("orders", ordered, nothing), func(s *mesh.Subscription) { s.Name = "other" })
-	err := e.runError(with(mesh.OnRaw("free", ordered, nothing), func(s *mesh.Subscription) { s.Name = "other" }), other)
+	other := with(mesh.Handle(mesh.RawRoute("orders", ordered), nothing), func(s *mesh.Subscription) { s.Name = "other" })
+	err := e.runError(with(mesh.Handle(mesh.RawRoute("free", ordered), nothing), func(s *mesh.Subscription) { s.Name = "other" }), other)
 	if !strings.Contains(err.Error(), "consumer orders is claimed by subscription orders") || !strings.Contains(err.Error(), "jetmesh subs move orders ") {
 		t.Error(err)
 	}
 	// What the refused one had claimed before is free again.
-	e.bind(mesh.OnRaw("free", ordered, nothing))
+	e.bind(mesh.Handle(mesh.RawRoute("free", ordered), nothing))
 	e.bind(orders(nothing))
 }

@@ -113,7 +113,7 @@ func TestOnACluster(t *testing.T) {
 	killed := cluster.All[slices.IndexFunc(cluster.All, func(n *natstest.Node) bool { return n != meta })]
 
 	t.Run("a lost leader is noticed within two seconds", func(t *testing.T) {
-		if got := e.requests(mesh.OnRaw("beats", mesh.AnyType, nothing))["own_beats"]; got != [2]time.Duration{5 * time.Second, time.Second} {
+		if got := e.requests(mesh.Handle(mesh.RawRoute("beats", mesh.AnyType), nothing))["own_beats"]; got != [2]time.Duration{5 * time.Second, time.Second} {
 			t.Errorf("pull request timings = %v, want [5s 1s]", got)
 		}
 		e.deleteDurable("own_beats")
@@ -153,7 +153,7 @@ func TestOnACluster(t *testing.T) {
 	t.Run("lists are whole or an error while leaders are lost", func(t *testing.T) {
 		want := map[string]string{}
 		for _, name := range []string{"aa", "mm", "zz"} { // the client's own listing fails in two ways, by their order
-			e.bind(mesh.OnRaw(name, mesh.AnyType, nothing))
+			e.bind(mesh.Handle(mesh.RawRoute(name, mesh.AnyType), nothing))
 			want[name] = "own_" + name
 		}
 		const decisions = 1500

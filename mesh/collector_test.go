@@ -23,7 +23,7 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 	e := start(t)
 	hold := make(chan struct{})
 	held := make(chan struct{}, 1)
-	s := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch {
 		case d.AggregateID == "fails-once" && d.Attempt == 1:
 			return errors.New("not yet")
@@ -36,7 +36,7 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 		return nil
 	})
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
-	p := e.handle(s, mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	p := e.handle(s, mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	publish := func(aggregate, eventType string) {
 		ev := e.event("orders")
 		ev.AggregateID = aggregate
@@ -93,7 +93,7 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 func TestMetricsTellLagAndTheActiveProcess(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	s := mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 		<-ctx.Done()
 		return ctx.Err()
 	})
@@ -118,10 +118,10 @@ func TestMetricsTellLagAndTheActiveProcess(t *testing.T) {
 func TestEventsMakeNoSeries(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	s := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	s := mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	s.AwaitHandler = 1
-	p := e.handle(s, mesh.OnRaw("mails", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	p := e.handle(s, mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	before := 0
 	const types = 2000
 	for i := range types {
@@ -155,7 +155,7 @@ func TestScrapeGoesWithoutAServerThatIsAway(t *testing.T) {
 	t.Parallel()
 	server := natstest.Child(t)
 	e := on(t, small, func(opts ...nats.Option) (*nats.Conn, error) { return mesh.Connect(server.URL(), opts...) })
-	p := e.handle(mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	p := e.handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	e.publish(e.event("orders"))
 	const handled = `jetmesh_handler_outcomes_total{event_type="order.created",outcome="succeeded",subscription="orders"}`
 	promtest.Await(t, p.Collector(), map[string]float64{handled: 1})
@@ -196,7 +196,7 @@ func TestDeadLettersThatMayNotBeReadAreCounted(t *testing.T) {
 			{ user: blind, password: p, permissions: { publish: { deny: ["$JS.API.STREAM.MSG.GET.MESH_DEAD", "$JS.API.DIRECT.GET.MESH_DEAD.>"] } } }
 		] }`)}, small)
 	p := e.handleOn(e.mesh(mesh.Config{}, userInfo("blind"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})),
-		mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("never")) }))
+		mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("never")) }))
 	for range 3 {
 		e.publish(e.event("orders"))
 	}
@@ -220,9 +220,9 @@ func TestThousandEventTypesMakeFewSeries(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	ok := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
-	subs := []mesh.Subscription{mesh.OnRaw("mails", "a", ok), mesh.OnRaw("mails", "b", ok), mesh.OnRaw("orders", ordered, ok)}
+	subs := []mesh.Subscription{mesh.Handle(mesh.RawRoute("mails", "a"), ok), mesh.Handle(mesh.RawRoute("mails", "b"), ok), mesh.Handle(mesh.RawRoute("orders", ordered), ok)}
 	for i := range 999 {
-		subs = append(subs, mesh.OnRaw("orders", fmt.Sprint("type.", i), ok))
+		subs = append(subs, mesh.Handle(mesh.RawRoute("orders", fmt.Sprint("type.", i)), ok))
 	}
 	p := e.handle(subs...)
 	e.publish(e.event("orders"))

@@ -32,7 +32,7 @@ func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
 				run := func(result error) (started, end chan struct{}, p *process) {
 					started = make(chan struct{}, 10)
 					end = make(chan struct{})
-					sub := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error {
+					sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error {
 						started <- struct{}{}
 						<-end
 						return result
@@ -95,7 +95,7 @@ func TestFailureOfARunThatLostTheServerIsNotRecorded(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	end, started := make(chan struct{}), make(chan struct{}, 10)
-	sub := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error {
 		started <- struct{}{}
 		<-end
 		return errBoom

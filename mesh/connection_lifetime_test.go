@@ -35,7 +35,7 @@ func TestAtEndIsCalledAfterAnInvalidSetting(t *testing.T) {
 	t.Parallel()
 	ended := 0
 	valid := orders(func(context.Context, mesh.Delivery[[]byte]) error { return nil }).AtEnd(func() { ended++ })
-	invalid := mesh.OnRaw("mail", mesh.AnyType, nil).AtEnd(func() { ended++ })
+	invalid := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), nil).AtEnd(func() { ended++ })
 	if err := start(t).runError(valid, invalid); ended != 2 {
 		t.Errorf("%d of 2 functions were called after: %v", ended, err)
 	}

@@ -16,7 +16,7 @@ import (
 func TestSweepKeepsDeadLettersThatStillNeedAnOperator(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	fails := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) })
+	fails := mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) })
 	p := e.handle(fails)
 	ev := e.event("orders")
 	ev.Generation = 2

@@ -30,8 +30,7 @@
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})
 //
-// For an effect in Postgres that happens exactly once, use [jetmesh/outbox.Handle] in place of [Handle]. You need no
-// other function to declare a handler of single events: On, Subscribe and their variants are deprecated.
+// For an effect in Postgres that happens exactly once, use [jetmesh/outbox.Handle] in place of [Handle].
 //
 // # More for services
 //

@@ -19,7 +19,7 @@ func TestSubscriptionOf300ConsumersStarts(t *testing.T) {
 	_, succeed := script()
 	var subs []mesh.Subscription
 	for i := range 300 {
-		s := mesh.OnRaw(fmt.Sprintf("warehouse-number-%d", i), mesh.AnyType, succeed)
+		s := mesh.Handle(mesh.RawRoute(fmt.Sprintf("warehouse-number-%d", i), mesh.AnyType), succeed)
 		s.Name = "warehouses"
 		subs = append(subs, s)
 	}

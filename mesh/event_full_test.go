@@ -20,7 +20,7 @@ func TestExtremeEventsMakeTheWholeTripByteForByte(t *testing.T) {
 	h, fn := script()
 	var subs []mesh.Subscription
 	for _, consumer := range []string{"orders", strings.Repeat("c", 64)} {
-		subs = append(subs, mesh.OnRaw(consumer, mesh.AnyType, fn))
+		subs = append(subs, mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), fn))
 	}
 	e.handle(subs...)
 	for name, want := range extremes(int(e.js.Conn().MaxPayload())) {

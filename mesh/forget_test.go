@@ -18,7 +18,7 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 	e := start(t)
 	_, fail := script(mesh.Permanent(errBoom))
 	inOrder := with(orders(fail), func(s *mesh.Subscription) { s.Ordered = true })
-	p := e.handle(inOrder, mesh.OnRaw("mail", ordered, fail))
+	p := e.handle(inOrder, mesh.Handle(mesh.RawRoute("mail", ordered), fail))
 	events := append(e.publishMany(2, "orders"), e.publishMany(1, "mail")...)
 	for _, ev := range events {
 		e.awaitFinal(ev.ID)

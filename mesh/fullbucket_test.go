@@ -78,7 +78,7 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	tapped, tap := script(results...)
 	mailed, mail := script(results...)
 	one := func(s *mesh.Subscription) { s.Concurrency = 1 }
-	letters := with(mesh.OnRaw("mail", ordered, mail), func(s *mesh.Subscription) {
+	letters := with(mesh.Handle(mesh.RawRoute("mail", ordered), mail), func(s *mesh.Subscription) {
 		s.Ordered = true
 		s.Backoff = orders(nil).Backoff
 	})

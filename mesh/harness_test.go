@@ -548,7 +548,7 @@ func (h *handler) count() int {
 
 // orders is the subscription of most tests: it retries at once.
 func orders(fn mesh.Handler) mesh.Subscription {
-	s := mesh.OnRaw("orders", ordered, fn)
+	s := mesh.Handle(mesh.RawRoute("orders", ordered), fn)
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 10 * time.Millisecond}
 	return s
 }
@@ -656,7 +656,7 @@ func with(s mesh.Subscription, change func(*mesh.Subscription)) mesh.Subscriptio
 
 // listen is the tap of most tests: it retries at once.
 func listen(name, consumer string, fn mesh.Handler) mesh.Subscription {
-	return with(mesh.Tap(name, mesh.OnRaw(consumer, mesh.AnyType, fn)), func(s *mesh.Subscription) {
+	return with(mesh.Tap(name, mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), fn)), func(s *mesh.Subscription) {
 		s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 10 * time.Millisecond}
 	})
 }

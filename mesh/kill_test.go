@@ -95,14 +95,14 @@ func TestHandlerThatAlwaysKillsItsProcessIsACrashLoop(t *testing.T) {
 func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 	t.Parallel()
 	cases := []struct {
-		name       string
-		does       string
-		maxRetries int
-		point      string
-		hit        int
-		calls      int
-		retryCount int
-		dead       bool
+		name        string
+		does        string
+		maxAttempts int
+		point       string
+		hit         int
+		calls       int
+		retryCount  int
+		dead        bool
 	}{
 		{"handler that succeeded, outcome", "ok", 0, "handled", 1, 2, 0, false},
 		{"handler that failed, record", "fail once", 0, "handled", 1, 3, 1, false},
@@ -126,7 +126,7 @@ func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 	steps := make([]step, len(cases))
 	for i, c := range cases {
 		e := start(t)
-		steps[i] = step{env: e, p: e.service(settings{MaxRetries: c.maxRetries, Point: c.point, Hit: c.hit}), ev: e.doing(c.does)}
+		steps[i] = step{env: e, p: e.service(settings{MaxAttempts: c.maxAttempts, Point: c.point, Hit: c.hit}), ev: e.doing(c.does)}
 	}
 	for i := range steps {
 		e := &steps[i]
@@ -135,7 +135,7 @@ func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 	}
 	for i, c := range cases {
 		steps[i].p.awaitKilled()
-		steps[i].p.start(settings{MaxRetries: c.maxRetries})
+		steps[i].p.start(settings{MaxAttempts: c.maxAttempts})
 	}
 	for i, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -218,7 +218,7 @@ func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 	e, server := onChild(t)
 	var mu sync.Mutex
 	killed, failures := false, map[string]int{}
-	e.handle(with(mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	e.handle(with(mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if killed {
@@ -230,7 +230,7 @@ func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 		// A nak that the server took with it is made up for after AckWait.
 		s.Concurrency = 100
 		s.AckWait = 2 * time.Second
-		s.MaxRetries = 1000
+		s.MaxAttempts = 1000
 	}))
 	const n = 1000
 	events := e.publishAtOnce(n, func(int) mesh.Event { return e.event("orders") })

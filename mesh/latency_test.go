@@ -71,7 +71,7 @@ func TestSubscriptionsAreBoundSideBySide(t *testing.T) {
 	h, fn := script()
 	var subs []mesh.Subscription
 	for i := range 20 {
-		subs = append(subs, mesh.OnRaw(fmt.Sprint("c", i), ordered, fn))
+		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("c", i), ordered), fn))
 		e.publish(e.event(subs[i].Name))
 	}
 	reads := &overlap{request: "STREAM.MSG.GET.", answer: "stream_msg_get_response"}

@@ -38,7 +38,7 @@ func TestFailuresAndDeadLettersAreLogged(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	m, log := meshWithLog(t, e.js.Conn().ConnectedUrl())
-	s := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Attempt == 2 {
 			return mesh.Permanent(errors.New("no such customer"))
 		}

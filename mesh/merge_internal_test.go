@@ -21,7 +21,7 @@ func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
 		on("own", "a", func(s *Subscription) { s.RetryFor = time.Minute }),
 		on("attempts", "a", asIs),
 		on("attempts", "b", func(s *Subscription) { s.MaxAttempts = 3 }),
-		on("once", "a", func(s *Subscription) { s.MaxRetries = NoRetries }),
+		on("once", "a", func(s *Subscription) { s.MaxAttempts = 1 }),
 		on("flow", "a", func(s *Subscription) { s.builtIn = true }),
 		Tap("tap", on("plain", "a", asIs)),
 	}, defaults.Values{RetryFor: time.Hour})

@@ -19,7 +19,6 @@ import (
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
@@ -115,9 +114,6 @@ type Mesh struct {
 func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if nc == nil {
 		return nil, check.Errorf("connection", "is missing: mesh.Connect makes one")
-	}
-	if err := compat.Check(); err != nil {
-		return nil, err
 	}
 	names, err := NewNames(cfg.Prefix)
 	if err != nil {

@@ -76,7 +76,7 @@ func (p orderProcess) main() error {
 	if err != nil {
 		return err
 	}
-	sub := mesh.On("orders", ordered, func(ctx context.Context, d mesh.Delivery[numbered]) error {
+	sub := mesh.Handle(mesh.Route[numbered]{Consumer: "orders", Type: ordered}, func(ctx context.Context, d mesh.Delivery[numbered]) error {
 		run := fmt.Sprintf("%s-%d", d.ID[:4], time.Now().UnixNano())
 		say := func(what string) {
 			fmt.Fprintf(log, "%s %s %s %s %d\n", what, p.Name, run, d.AggregateID, d.Data.N)
@@ -103,7 +103,7 @@ func (p orderProcess) main() error {
 	sub.Ordered = true
 	sub.AckWait = 2 * time.Second
 	sub.Concurrency = 8
-	sub.MaxRetries = 100
+	sub.MaxAttempts = 100
 	sub.Backoff = mesh.Backoff{Base: 20 * time.Millisecond, Cap: 2 * time.Second}
 	m.Handle(sub)
 	return m.Run(ctx)

@@ -217,7 +217,7 @@ func TestExhaustedHeadLetsItsFollowersGoOn(t *testing.T) {
 		}
 		return nil
 	}))
-	sub.MaxRetries = 4
+	sub.MaxAttempts = 4
 	sub.Backoff = mesh.Backoff{Base: soon, Cap: soon}
 	sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
 	e.bind(sub)
@@ -239,7 +239,7 @@ func TestNoFollowerRunsBesideAHandlerThatWasGivenUp(t *testing.T) {
 		fn, started, release := hung(t, succeed)
 		sub := inOrder(r.around(fn))
 		sub.Timeout = 100 * time.Millisecond
-		sub.MaxRetries = mesh.NoRetries
+		sub.MaxAttempts = 1
 		sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
 		e.handle(sub)
 		bad := e.publishBad(2)
@@ -277,7 +277,7 @@ func TestOrderedSubscriptionIsHandedOverInGoodOrder(t *testing.T) {
 	}))
 	sub.AckWait = time.Hour
 	sub.Backoff = mesh.Backoff{Base: 100 * time.Millisecond, Cap: 100 * time.Millisecond}
-	sub.MaxRetries = 1000 // the head would use up the default in half a second
+	sub.MaxAttempts = 1000 // the head would use up the default in half a second
 	one := e.handle(sub)
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
 	var events []mesh.Event
@@ -399,7 +399,7 @@ func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
 		t.Errorf("an ordered process of an unordered subscription: %v", err)
 	}
 	e = start(t)
-	other := mesh.OnRaw("orders", "order.paid", succeed)
+	other := mesh.Handle(mesh.RawRoute("orders", "order.paid"), succeed)
 	e.handle(inOrder(succeed), other)
 	await(t, "the ordered durable of two handlers, one of which leaves it open", func() bool {
 		c := e.durable("orders")
@@ -488,7 +488,7 @@ func TestHeadThatIsLostWithItsStreamDoesNotFreeItsFollowers(t *testing.T) {
 		}))
 		sub.AckWait = ackWait
 		sub.Backoff = mesh.Backoff{Base: 300 * time.Millisecond, Cap: 300 * time.Millisecond}
-		sub.MaxRetries = 1000 // the head would use up the default in a second or two
+		sub.MaxAttempts = 1000 // the head would use up the default in a second or two
 		e.handle(sub)
 		await(t, "the durable", func() bool { return e.durable("orders") != nil })
 		head, follower, other := e.eventOf("o"), e.eventOf("o"), e.eventOf("other")

@@ -23,7 +23,7 @@ const briefly = 5 * time.Second
 
 func newParking(t *testing.T) *parking {
 	p := &parking{env: startWith(t, natsd.Config{}, mesh.Topology{MaxBytes: 512 << 20, MaxLedger: 512 << 20, MaxDeadBytes: 64 << 20})}
-	sub := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch {
 		case d.AggregateID == "park":
 			p.parked.Add(1)

@@ -15,7 +15,7 @@ const paid = "order.paid"
 
 // search is a tap with a handler for one type.
 func search(eventType string, fn mesh.Handler) mesh.Subscription {
-	return mesh.Tap("search", mesh.OnRaw("orders", eventType, fn))
+	return mesh.Tap("search", mesh.Handle(mesh.RawRoute("orders", eventType), fn))
 }
 
 func (e *env) publishType(eventType string) (mesh.Event, uint64) {
@@ -38,12 +38,12 @@ func (e *env) awaitPostponed() {
 	await(e.t, "the event to wait for its handler", func() bool { c := e.tap("search"); return c != nil && c.NumRedelivered > 0 })
 }
 
-// A process of release 0.2 announces its handlers in the list of processes alone.
+// A process that cannot store its types announces its handlers in the list of processes alone.
 func TestTapDoesNotPassOverATypeThatAnotherProcessAnnounces(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	older := roster.Process{Instance: "older", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "search", Routes: map[string][]string{"orders": {paid}}}}}
-	if err := kv.Open(e.js, e.FloorsBucket()).Set(t.Context(), floors.Process.Key("older"), older); err != nil {
+	other := roster.Process{Instance: "other", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "search", Routes: map[string][]string{"orders": {paid}}}}}
+	if err := kv.Open(e.js, e.FloorsBucket()).Set(t.Context(), floors.Process.Key("other"), other); err != nil {
 		t.Fatal(err)
 	}
 	_, fn := script()
@@ -61,7 +61,7 @@ func TestTapWithAwaitHandlerFailsUnknownTypes(t *testing.T) {
 	_, fn := script()
 	e.handle(with(search(ordered, fn), func(s *mesh.Subscription) {
 		s.AwaitHandler = 1
-		s.MaxRetries = mesh.NoRetries
+		s.MaxAttempts = 1
 	}))
 	e.publishType(paid)
 	if code := e.awaitDeadLetter().Header.Get("mesh-error-code"); code != mesh.CodeNoHandler {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -78,7 +79,7 @@ func TestDurableFollowsThePauseOfItsCheckpoint(t *testing.T) {
 	})
 	paused := func(want bool) {
 		t.Helper()
-		if err := op.ReconcilePauses(t.Context()); err != nil {
+		if err := meshaccess.Engine(op).Registry.ReconcilePauses(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		s, err := op.Subscription(t.Context(), "orders")

@@ -21,7 +21,7 @@ func (e *env) place(names ...string) {
 	m := e.mesh(mesh.Config{})
 	var subs []mesh.Subscription
 	for _, name := range names {
-		subs = append(subs, mesh.OnRaw(name, mesh.AnyType, nothing))
+		subs = append(subs, mesh.Handle(mesh.RawRoute(name, mesh.AnyType), nothing))
 	}
 	if err := m.Place(e.t.Context(), subs...); err != nil {
 		e.t.Fatal(err)

@@ -37,7 +37,7 @@ func (e *env) resume(subscription string) {
 	}
 }
 
-// In each case one handler runs when the pause begins, and the process holds the other events. It has the permissions of release 0.1.
+// In each case one handler runs when the pause begins, and the process holds the other events. It has the fewest permissions that a NATS user may have.
 //
 //test:race
 func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
@@ -50,7 +50,7 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 		"followers": {40, func(s *mesh.Subscription) { s.Ordered = true }},
 		"retry": {3, func(s *mesh.Subscription) {
 			s.Ordered = true
-			s.MaxRetries = 2
+			s.MaxAttempts = 2
 		}},
 		"limit": {6, func(s *mesh.Subscription) {
 			s.Limit.Concurrency = 1
@@ -150,7 +150,7 @@ func TestIdleSubscriptionsDoNotAskWhetherTheyArePaused(t *testing.T) {
 	bubble(t, func(t *testing.T, e *env) {
 		var subs []mesh.Subscription
 		for i := range 10 {
-			subs = append(subs, mesh.OnRaw(fmt.Sprint("c", i), ordered, nothing))
+			subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("c", i), ordered), nothing))
 		}
 		e.handleOn(e.mesh(mesh.Config{CheckpointInterval: time.Hour}), subs...)
 		for _, s := range subs {

@@ -65,7 +65,7 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got orderPlaced
-			sub := On("orders", "order.placed", func(_ context.Context, d Delivery[orderPlaced]) error { got = d.Data; return nil })
+			sub := Handle(Route[orderPlaced]{Consumer: "orders", Type: "order.placed"}, func(_ context.Context, d Delivery[orderPlaced]) error { got = d.Data; return nil })
 			sub.Payloads = c.rules
 			subs, err := merge([]Subscription{sub}, defaults.Values{})
 			if err != nil {
@@ -88,9 +88,9 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 
 func TestPayloadRulesAreForTypedHandlers(t *testing.T) {
 	t.Parallel()
-	raw := OnRaw("orders", event.AnyType, func(context.Context, Delivery[[]byte]) error { return nil })
+	raw := Handle(RawRoute("orders", event.AnyType), func(context.Context, Delivery[[]byte]) error { return nil })
 	raw.Payloads.RefuseUnknown = true
-	typed := On("bills", "bill.sent", func(context.Context, Delivery[orderPlaced]) error { return nil })
+	typed := Handle(Route[orderPlaced]{Consumer: "bills", Type: "bill.sent"}, func(context.Context, Delivery[orderPlaced]) error { return nil })
 	typed.Payloads.VersionHeader = "x-version"
 	_, err := merge([]Subscription{raw, typed}, defaults.Values{})
 	if err == nil || !strings.Contains(err.Error(), "payloads of subscriber orders") || !strings.Contains(err.Error(), "payloads.versionHeader of subscriber bills") {

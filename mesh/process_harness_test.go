@@ -31,7 +31,7 @@ const serviceVariable = "JETMESH_TEST_SERVICE"
 type settings struct {
 	URL         string
 	Concurrency int           // default 1
-	MaxRetries  int           // default 10
+	MaxAttempts int           // default 10
 	Drain       time.Duration // default 30s
 	Together    int           // so many handlers run, if they can, when one of them kills the process; default 1
 	Tame        bool          // "kill" succeeds
@@ -126,7 +126,7 @@ func serviceMain(text string) error {
 	})
 	sub.AckWait = cmp.Or(s.AckWait, ackWait)
 	sub.Concurrency = max(s.Concurrency, 1)
-	sub.MaxRetries = s.MaxRetries
+	sub.MaxAttempts = s.MaxAttempts
 	sub.Ordered = s.Ordered
 	if s.Tap != "" {
 		sub = mesh.Tap(s.Tap, sub)

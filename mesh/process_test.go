@@ -23,10 +23,10 @@ import (
 func TestProcessesDescribeThemselves(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	sub := mesh.OnRaw("orders", "order.placed", nothing)
+	sub := mesh.Handle(mesh.RawRoute("orders", "order.placed"), nothing)
 	sub.Title = "books orders"
-	sub.MaxRetries = 7
-	p := e.handle(sub, mesh.OnRaw("orders", "order.cancelled", nothing), mesh.Tap("counter", mesh.OnRaw("orders", mesh.AnyType, nothing)))
+	sub.MaxAttempts = 7
+	p := e.handle(sub, mesh.Handle(mesh.RawRoute("orders", "order.cancelled"), nothing), mesh.Tap("counter", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), nothing)))
 	list := func() []roster.Process {
 		list, err := upkeep.Processes(t.Context(), p.Mesh)
 		if err != nil {
@@ -100,7 +100,7 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.publishRaw("$KV."+e.FloorsBucket()+".process.many", nil, make([]byte, 5000))
-	quiet := e.handle(sub, mesh.OnRaw("orders", "order.created", nothing))
+	quiet := e.handle(sub, mesh.Handle(mesh.RawRoute("orders", "order.created"), nothing))
 	e.awaitSettled("orders", e.publish(e.event("orders")))
 	quiet.stop()
 	if after, err := msg.GetLastMsgForSubject(t.Context(), "$KV."+e.FloorsBucket()+".process."+mesh.KeyToken(quiet.Instance())); !errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -113,7 +113,7 @@ func TestProcessRunsWhileItCannotStoreItsShapes(t *testing.T) {
 	e := start(t)
 	bucket := kv.Open(e.js, e.FloorsBucket())
 	e.publishRaw(bucket.Subject(floors.Readers.Key("orders")), nil, []byte("corrupt"))
-	e.handle(mesh.OnRaw("orders", mesh.AnyType, nothing))
+	e.handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), nothing))
 	e.awaitSettled("orders", e.publish(e.event("orders")))
 	e.publishRaw(bucket.Subject(floors.Readers.Key("orders")), nil, []byte("{}"))
 	await(t, "the shapes to be stored after all", func() bool {

@@ -121,7 +121,7 @@ func recordDecides(t *testing.T, e *env, redelivered bool) {
 			t.Parallel()
 			consumer := fmt.Sprint("c", i)
 			h, fn := script()
-			sub := mesh.OnRaw(consumer, ordered, fn)
+			sub := mesh.Handle(mesh.RawRoute(consumer, ordered), fn)
 			e := &env{t: t, Names: e.Names, js: e.js, source: e.source, connect: e.connect}
 			e.bind(sub)
 			ev := e.event(consumer)
@@ -179,7 +179,7 @@ func TestReplayOfAnExhaustedEventIsOneMoreAttempt(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	h, fn := script(errBoom)
-	e.handle(with(orders(fn), func(s *mesh.Subscription) { s.MaxRetries = 2 }))
+	e.handle(with(orders(fn), func(s *mesh.Subscription) { s.MaxAttempts = 2 }))
 	ev := e.event("orders")
 	e.awaitSettled("orders", e.publish(ev))
 	ev.Generation = 1
@@ -204,7 +204,7 @@ func TestFailuresCountOnWhenTheirRecordIsLostDuringARun(t *testing.T) {
 			t.Parallel()
 			e := start(t)
 			second, end := make(chan struct{}), make(chan struct{})
-			sub := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				if d.Attempt == 1 {
 					return errBoom
 				}
@@ -213,7 +213,7 @@ func TestFailuresCountOnWhenTheirRecordIsLostDuringARun(t *testing.T) {
 				return result
 			})
 			sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
-			sub.MaxRetries = 2
+			sub.MaxAttempts = 2
 			e.handle(sub)
 			ev := e.event("orders")
 			e.publish(ev)

@@ -37,7 +37,7 @@ func TestStalledLineLeavesNoEventWaitingForAckWait(t *testing.T) {
 	e := on(t, small, func(opts ...nats.Option) (*nats.Conn, error) { return mesh.Connect(cluster.URL(), opts...) })
 	l, r := newLine(t, cluster.All[0].URL()), newRuns()
 	plain, fn := script()
-	e.handleOn(l.Mesh, withoutAckWait(inOrder(r.around(succeed))), withoutAckWait(mesh.OnRaw("mail", ordered, fn)))
+	e.handleOn(l.Mesh, withoutAckWait(inOrder(r.around(succeed))), withoutAckWait(mesh.Handle(mesh.RawRoute("mail", ordered), fn)))
 	e.awaitPull("orders")
 	e.awaitPull("mail")
 	var events []mesh.Event

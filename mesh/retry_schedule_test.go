@@ -50,7 +50,7 @@ func TestRetryComesWhenTheRecordSays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, e *env) {
 				runs := make(chan run, 10)
-				e.handle(mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+				e.handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 					runs <- run{d, time.Now()}
 					if d.Attempt > 1 {
 						return nil
@@ -86,7 +86,7 @@ func TestRetriesKeepToTheScheduleUntilTheyAreExhausted(t *testing.T) {
 		const maxRetries = 10
 		runs := make(chan run, 2*maxRetries)
 		due := make(chan time.Time, 2*maxRetries) // as the record said when the next run began
-		e.handle(mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		e.handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 			runs <- run{d, time.Now()}
 			if r := e.record("orders", d.ID); r != nil {
 				due <- r.NextRetryAt
@@ -127,7 +127,7 @@ func TestRetriesKeepToTheScheduleUntilTheyAreExhausted(t *testing.T) {
 func TestDelaysDoubleUpToTheCapWithFullJitter(t *testing.T) {
 	bubble(t, func(t *testing.T, e *env) {
 		runs := make(chan run, 2000)
-		sub := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 			runs <- run{d, time.Now()}
 			return errBoom
 		})
@@ -163,7 +163,7 @@ func TestDelaysDoubleUpToTheCapWithFullJitter(t *testing.T) {
 func TestSlowHandlersRunOnceEach(t *testing.T) {
 	bubble(t, func(t *testing.T, e *env) {
 		runs := make(chan run, 100)
-		sub := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 			runs <- run{d, time.Now()}
 			time.Sleep(5 * time.Minute)
 			return nil

@@ -152,9 +152,9 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			consumer := fmt.Sprint("c", i)
-			sub := mesh.OnRaw(consumer, ordered, c.fn)
+			sub := mesh.Handle(mesh.RawRoute(consumer, ordered), c.fn)
 			if c.fn == nil {
-				sub = mesh.On(consumer, ordered, func(context.Context, mesh.Delivery[decoded]) error { return nil })
+				sub = mesh.Handle(mesh.Route[decoded]{Consumer: consumer, Type: ordered}, func(context.Context, mesh.Delivery[decoded]) error { return nil })
 			}
 			if c.code == mesh.CodeTimeout {
 				sub.Timeout = 100 * time.Millisecond
@@ -259,14 +259,14 @@ func TestRetriesAreTheEventsElseTheSubscriptionsElseTen(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	for i, c := range []struct{ event, subscription, attempts int }{
-		{0, 0, 10}, {0, 2, 2}, {3, 2, 3}, {3, mesh.NoRetries, 3}, {1, 5, 1}, {mesh.NoRetries, 5, 1}, {0, mesh.NoRetries, 1},
+		{0, 0, 10}, {0, 2, 2}, {3, 2, 3}, {3, 1, 3}, {1, 5, 1}, {mesh.NoRetries, 5, 1}, {0, 1, 1},
 	} {
 		t.Run(fmt.Sprintf("event %d, subscription %d", c.event, c.subscription), func(t *testing.T) {
 			t.Parallel()
 			consumer := fmt.Sprint("c", i)
 			h, fn := script(errBoom)
-			sub := mesh.OnRaw(consumer, ordered, fn)
-			sub.MaxRetries = c.subscription
+			sub := mesh.Handle(mesh.RawRoute(consumer, ordered), fn)
+			sub.MaxAttempts = c.subscription
 			sub.Backoff = orders(nil).Backoff
 			e := &env{t: t, Names: e.Names, js: e.js, source: e.source, connect: e.connect}
 			e.handle(sub)
@@ -295,7 +295,7 @@ func TestRecordKeepsTheLatestAttempts(t *testing.T) {
 	e := start(t)
 	_, fn := script(errBoom)
 	e.handle(with(orders(fn), func(s *mesh.Subscription) {
-		s.MaxRetries = 25
+		s.MaxAttempts = 25
 		s.Backoff = mesh.Backoff{Base: 1, Cap: 1}
 	}))
 	ev := e.event("orders")
@@ -412,8 +412,8 @@ func TestLargestEventsCanBeDeadLettered(t *testing.T) {
 		{"60 KB of headers and payload up to the limit", strings.Repeat("\xff\x01\"", 2000), wide},
 	} {
 		_, fn := script(errors.New(c.text))
-		sub := with(mesh.OnRaw("orders", mesh.AnyType, fn), func(s *mesh.Subscription) {
-			s.MaxRetries = 6
+		sub := with(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), func(s *mesh.Subscription) {
+			s.MaxAttempts = 6
 			s.Backoff = mesh.Backoff{Base: 1, Cap: 1}
 		})
 		p := e.handleOn(e.mesh(mesh.Config{Instance: c.instance}), sub)
@@ -441,7 +441,7 @@ func TestSmallestServerTakesWhatTheMeshWrites(t *testing.T) {
 		<-release
 		return nil
 	})
-	sub.MaxRetries = 25
+	sub.MaxAttempts = 25
 	sub.Concurrency = 600
 	sub.Backoff = mesh.Backoff{Base: 1, Cap: 1}
 	e.handle(sub)

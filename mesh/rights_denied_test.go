@@ -68,11 +68,11 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 			return meshaccess.Engine(m).Ledger.ForgetRecord(ctx, "orders", "id", 1)
 		}},
 		{"$JS.API.CONSUMER.CREATE.MESH_EVENTS.>", "$JS.API.CONSUMER.CREATE.MESH_EVENTS.own_orders", func(ctx context.Context, m *mesh.Mesh) error {
-			m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+			m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 			return m.Run(ctx)
 		}},
 		{"$KV.mesh-floors.>", "$KV.mesh-floors.claims.whole", func(ctx context.Context, m *mesh.Mesh) error {
-			m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+			m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 			return m.Run(ctx)
 		}},
 	} {
@@ -148,7 +148,7 @@ func TestDeniedWorkOfHandlersIsLogged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				if strings.HasPrefix(denied, "mesh.dead") {
 					return mesh.Permanent(errors.New("no"))
 				}

@@ -29,7 +29,7 @@ func TestSubscriptionThatLacksARightStopsNoOther(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.handleOn(m, orders(succeed), mesh.OnRaw("mail", mesh.AnyType, succeed))
+	e.handleOn(m, orders(succeed), mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), succeed))
 	e.awaitSettled("orders", e.publish(e.event("orders")))
 	if !log.Has(`"level":"error"`, `"subject":"`+denied) {
 		t.Errorf("the missing right was not named at the start:\n%s", log)

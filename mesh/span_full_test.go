@@ -23,7 +23,7 @@ func TestEachAttemptIsASpanBelowTheWriters(t *testing.T) {
 	e := start(t)
 	spans, provider := recorder(t)
 	inHandler := make(chan trace.SpanContext, 3)
-	s := mesh.OnRaw("orders", ordered, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", ordered), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		inHandler <- trace.SpanContextFromContext(ctx)
 		if d.Attempt == 1 {
 			return errors.New("not yet")
@@ -75,13 +75,13 @@ func TestEachAttemptIsASpanBelowTheWriters(t *testing.T) {
 func TestSpanTellsHowAHandlerFailed(t *testing.T) {
 	bubble(t, func(t *testing.T, e *env) {
 		spans, provider := recorder(t)
-		panics := mesh.OnRaw("panics", ordered, func(context.Context, mesh.Delivery[[]byte]) error { panic("boom") })
-		hangs := mesh.OnRaw("hangs", ordered, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+		panics := mesh.Handle(mesh.RawRoute("panics", ordered), func(context.Context, mesh.Delivery[[]byte]) error { panic("boom") })
+		hangs := mesh.Handle(mesh.RawRoute("hangs", ordered), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		panics.MaxRetries = mesh.NoRetries
-		hangs.MaxRetries = mesh.NoRetries
+		panics.MaxAttempts = 1
+		hangs.MaxAttempts = 1
 		hangs.Timeout = soon
 		e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), panics, hangs)
 		e.publish(e.event("panics"))
@@ -104,7 +104,7 @@ func TestAttemptsOfAnUntracedEventShareATraceAndRecordExceptions(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	spans, provider := recorder(t)
-	s := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	s := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Attempt == 1 {
 			panic("boom")
 		}
@@ -144,7 +144,7 @@ func TestSamplerDecidesAboutAnUntracedEvent(t *testing.T) {
 	e := start(t)
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.NeverSample())))
 	got := make(chan trace.SpanContext, 1)
-	e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), mesh.OnRaw("orders", ordered, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+	e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), mesh.Handle(mesh.RawRoute("orders", ordered), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 		got <- trace.SpanContextFromContext(ctx)
 		return nil
 	}))

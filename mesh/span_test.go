@@ -36,8 +36,8 @@ func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {
 		traceParent: true, traceParent[:54] + "0": false, traceParent[:53] + "03": true, traceParent[:53] + "02": false, "": false, "00-": false, traceParent[:54]: false,
 	} {
 		e := mesh.Event{TraceParent: parent}
-		if e.Sampled() != want {
-			t.Errorf("Sampled() of %q = %v, want %v", parent, !want, want)
+		if span, _ := e.SpanContext(); span.IsSampled() != want {
+			t.Errorf("IsSampled() of %q = %v, want %v", parent, !want, want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestSubscriptionBeginsWhileAnotherCannot(t *testing.T) {
 	}
 	h, fn := script()
 	late := unanswered{"$JS.API.CONSUMER.INFO." + e.EventsStream() + "." + e.OwnerDurable("stock")}
-	e.handleOn(e.mesh(mesh.Config{}, nats.SetCustomDialer(late)), orders(fn), mesh.OnRaw("stock", ordered, nothing))
+	e.handleOn(e.mesh(mesh.Config{}, nats.SetCustomDialer(late)), orders(fn), mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 	e.publish(e.event("orders"))
 	receive(t, "the event", h.calls)
 	if e.durable("stock") != nil {
@@ -84,7 +84,7 @@ func (e *env) requests(subs ...mesh.Subscription) map[string][2]time.Duration {
 func TestRequestsForMessagesLiveLong(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	inOrder := mesh.OnRaw("stock", ordered, nothing)
+	inOrder := mesh.Handle(mesh.RawRoute("stock", ordered), nothing)
 	inOrder.Ordered = true
 	want := map[string][2]time.Duration{"own_orders": {30 * time.Second, 15 * time.Second}, "own_stock": {5 * time.Second, 2500 * time.Millisecond}}
 	if got := e.requests(orders(nothing), inOrder); !maps.Equal(got, want) {
@@ -97,7 +97,7 @@ func TestDurableAtRestIsLookedAtMoreRarely(t *testing.T) {
 	e := start(t)
 	g := newGate()
 	defer close(g.open)
-	e.handleOn(e.mesh(often), orders(g.handle), mesh.OnRaw("stock", ordered, nothing))
+	e.handleOn(e.mesh(often), orders(g.handle), mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 	e.publish(e.event("orders"))
 	receive(t, "the handler", g.started)
 	e.awaitPull("stock")

@@ -24,8 +24,7 @@ func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]i
 }
 
 // ApplyWebhookStreams creates or resizes the streams that a mesh needs for more than 200 webhook endpoints. They get as
-// many replicas as the events stream. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues, which
-// release 0.1 cannot deliver.
+// many replicas as the events stream. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues.
 func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
 	return m.topology.ApplyWebhookStreams(ctx, sizes)
 }

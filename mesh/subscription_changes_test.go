@@ -31,7 +31,7 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 			bad, fails := script(mesh.Permanent(errBoom))
 			parked, parks := script(mesh.RetryAfter(time.Hour, errBoom))
 			called := func(name string) []mesh.Subscription {
-				subs := []mesh.Subscription{mesh.OnRaw("orders", mesh.AnyType, fn), mesh.OnRaw("orders", "bad", fails), mesh.OnRaw("orders", "parked", parks)}
+				subs := []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), mesh.Handle(mesh.RawRoute("orders", "bad"), fails), mesh.Handle(mesh.RawRoute("orders", "parked"), parks)}
 				for i := range subs {
 					subs[i] = named(name, subs[i])
 					if kind == mesh.KindTap {
@@ -65,7 +65,7 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 			if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
 				t.Fatal(err)
 			}
-			e.bind(mesh.OnRaw("stock", ordered, nothing))
+			e.bind(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 
 			for to, want := range map[string]string{"stock": "there is a subscription stock already", "old": "old already", "a.b": "name must be"} {
 				if err := m.RenameSubscription(t.Context(), "old", to, false); err == nil || !strings.Contains(err.Error(), want) {
@@ -170,7 +170,7 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 				taking := func(consumers ...string) (subs []mesh.Subscription) {
 					for _, c := range consumers {
 						for typ, fn := range map[string]mesh.Handler{mesh.AnyType: fn, "parked": parks} {
-							s := named("audit", mesh.OnRaw(c, typ, fn))
+							s := named("audit", mesh.Handle(mesh.RawRoute(c, typ), fn))
 							if kind == mesh.KindTap {
 								s = mesh.Tap("audit", s)
 							}
@@ -192,7 +192,7 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 				})
 				p.stop()
 				if name[:8] == "the same" {
-				} else if err := e.runError(taking(c.consumers...)...); !strings.Contains(err.Error(), "jetmesh subs filter audit --consumers "+strings.Join(slices.Sorted(slices.Values(c.consumers)), ",")) {
+				} else if err := e.runError(taking(c.consumers...)...); !strings.Contains(err.Error(), "jetmesh subs filter audit --subscribers "+strings.Join(slices.Sorted(slices.Values(c.consumers)), ",")) {
 					t.Error(err)
 				}
 				again, err := m.RefilterSubscription(t.Context(), "audit", c.consumers, mesh.RefilterOptions{KeepPlace: c.keep})
@@ -228,7 +228,7 @@ func TestConsumersOfAnotherOwnerAreNotTaken(t *testing.T) {
 	e := start(t)
 	m := e.mesh(mesh.Config{})
 	e.bind(orders(nothing))
-	e.bind(named("audit", mesh.OnRaw("stock", ordered, nothing)))
+	e.bind(named("audit", mesh.Handle(mesh.RawRoute("stock", ordered), nothing)))
 	for _, durables := range []string{"there", "deleted"} {
 		_, err := m.RefilterSubscription(t.Context(), "audit", []string{"stock", "orders"}, mesh.RefilterOptions{})
 		if err == nil || !strings.Contains(err.Error(), "jetmesh subs move orders ") {
@@ -248,7 +248,7 @@ func TestConsumersOfAnotherOwnerAreNotTaken(t *testing.T) {
 	if _, err := m.RefilterSubscription(t.Context(), "audit", []string{"mail"}, mesh.RefilterOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	e.bind(mesh.OnRaw("stock", ordered, nothing))
+	e.bind(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 }
 
 // A subscription that was removed is free for others, and goes on from its checkpoint if it comes

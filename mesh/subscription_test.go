@@ -19,7 +19,7 @@ func TestWrongSubscriptionsAreRefusedByTheFieldsName(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	type sub = mesh.Subscription
-	a, b := mesh.OnRaw("a", "t1", nothing), mesh.OnRaw("a", "t2", nothing)
+	a, b := mesh.Handle(mesh.RawRoute("a", "t1"), nothing), mesh.Handle(mesh.RawRoute("a", "t2"), nothing)
 	set := func(change func(*sub)) []sub { return []sub{with(a, change)} }
 	disagree := func(one, two func(*sub)) []sub { return []sub{with(a, one), with(b, two)} }
 	type decoded struct{ Total int }
@@ -29,19 +29,19 @@ func TestWrongSubscriptionsAreRefusedByTheFieldsName(t *testing.T) {
 	}{
 		"no handler":                       {[]sub{{Name: "a"}}, []string{"subscription"}},
 		"zero value":                       {[]sub{{}}, []string{"name", "subscription"}},
-		"nil handler":                      {[]sub{mesh.OnRaw("a", "t", nil)}, []string{"handler"}},
-		"nil handler of a type":            {[]sub{mesh.On[decoded]("a", "t", nil)}, []string{"handler"}},
-		"bad consumer":                     {[]sub{with(mesh.OnRaw("a.b", "t", nothing), func(s *sub) { s.Name = "a" })}, []string{"consumer"}},
-		"bad consumer, which is the name":  {[]sub{mesh.OnRaw("a*", "t", nothing)}, []string{"consumer", "name"}},
-		"wildcard type":                    {[]sub{mesh.OnRaw("a", "t.*", nothing)}, []string{"eventType"}},
-		"type >":                           {[]sub{mesh.OnRaw("a", ">", nothing)}, []string{"eventType"}},
+		"nil handler":                      {[]sub{mesh.Handle(mesh.RawRoute("a", "t"), nil)}, []string{"handler"}},
+		"nil handler of a type":            {[]sub{mesh.Handle(mesh.Route[decoded]{Consumer: "a", Type: "t"}, nil)}, []string{"handler"}},
+		"bad consumer":                     {[]sub{with(mesh.Handle(mesh.RawRoute("a.b", "t"), nothing), func(s *sub) { s.Name = "a" })}, []string{"consumer"}},
+		"bad consumer, which is the name":  {[]sub{mesh.Handle(mesh.RawRoute("a*", "t"), nothing)}, []string{"consumer", "name"}},
+		"wildcard type":                    {[]sub{mesh.Handle(mesh.RawRoute("a", "t.*"), nothing)}, []string{"eventType"}},
+		"type >":                           {[]sub{mesh.Handle(mesh.RawRoute("a", ">"), nothing)}, []string{"eventType"}},
 		"name with a dot":                  {set(func(s *sub) { s.Name = "a.b" }), []string{"name"}},
 		"name of 65 bytes":                 {set(func(s *sub) { s.Name = strings.Repeat("n", 65) }), []string{"name"}},
 		"same handler twice":               {[]sub{a, a}, []string{"handler"}},
-		"AnyType twice":                    {[]sub{mesh.OnRaw("a", mesh.AnyType, nothing), mesh.OnRaw("a", mesh.AnyType, nothing)}, []string{"handler"}},
+		"AnyType twice":                    {[]sub{mesh.Handle(mesh.RawRoute("a", mesh.AnyType), nothing), mesh.Handle(mesh.RawRoute("a", mesh.AnyType), nothing)}, []string{"handler"}},
 		"two owners of a consumer":         {[]sub{a, with(b, func(s *sub) { s.Name = "other" })}, []string{"consumer"}},
-		"retries below never":              {set(func(s *sub) { s.MaxRetries = -2 }), []string{"maxRetries"}},
-		"retries above 1000":               {set(func(s *sub) { s.MaxRetries = 1001 }), []string{"maxRetries"}},
+		"negative attempts":                {set(func(s *sub) { s.MaxAttempts = -1 }), []string{"maxAttempts"}},
+		"attempts above 1000":              {set(func(s *sub) { s.MaxAttempts = 1001 }), []string{"maxAttempts"}},
 		"negative concurrency":             {set(func(s *sub) { s.Concurrency = -1 }), []string{"concurrency"}},
 		"concurrency above 10,000":         {set(func(s *sub) { s.Concurrency = 10_001 }), []string{"concurrency"}},
 		"negative timeout":                 {set(func(s *sub) { s.Timeout = -1 }), []string{"timeout"}},
@@ -52,13 +52,13 @@ func TestWrongSubscriptionsAreRefusedByTheFieldsName(t *testing.T) {
 		"cap below base":                   {set(func(s *sub) { s.Backoff = mesh.Backoff{Base: 2, Cap: 1} }), []string{"backoff"}},
 		"base above the default cap":       {set(func(s *sub) { s.Backoff.Base = time.Hour }), []string{"backoff"}},
 		"cap for ever":                     {set(func(s *sub) { s.Backoff.Cap = math.MaxInt64 }), []string{"backoff"}},
-		"retries that disagree":            {disagree(func(s *sub) { s.MaxRetries = 1 }, func(s *sub) { s.MaxRetries = mesh.NoRetries }), []string{"maxRetries"}},
+		"attempts that disagree":           {disagree(func(s *sub) { s.MaxAttempts = 1 }, func(s *sub) { s.MaxAttempts = 2 }), []string{"maxAttempts"}},
 		"concurrency that disagrees":       {disagree(func(s *sub) { s.Concurrency = 1 }, func(s *sub) { s.Concurrency = 2 }), []string{"concurrency"}},
 		"timeouts that disagree":           {disagree(func(s *sub) { s.Timeout = 1 }, func(s *sub) { s.Timeout = 2 }), []string{"timeout"}},
 		"ackWaits that disagree":           {disagree(func(s *sub) { s.AckWait = 1e9 }, func(s *sub) { s.AckWait = 2e9 }), []string{"ackWait"}},
 		"backoffs that disagree in base":   {disagree(func(s *sub) { s.Backoff.Base = 1 }, func(s *sub) { s.Backoff.Base = 2 }), []string{"backoff.base"}},
 		"backoffs that disagree in cap":    {disagree(func(s *sub) { s.Backoff.Cap = 1e10 }, func(s *sub) { s.Backoff.Cap = 2e10 }), []string{"backoff.cap"}},
-		"everything of several, all named": {[]sub{{}, mesh.OnRaw("a", "t.*", nil), with(a, func(s *sub) { s.AckWait = 1 }), with(b, func(s *sub) { s.Name = "other" })}, []string{"ackWait", "consumer", "eventType", "handler", "name", "subscription"}},
+		"everything of several, all named": {[]sub{{}, mesh.Handle(mesh.RawRoute("a", "t.*"), nil), with(a, func(s *sub) { s.AckWait = 1 }), with(b, func(s *sub) { s.Name = "other" })}, []string{"ackWait", "consumer", "eventType", "handler", "name", "subscription"}},
 	} {
 		err := e.runError(c.subs...)
 		if diff := cmp.Diff(c.fields, problems(t, err)); diff != "" {
@@ -75,9 +75,9 @@ func TestSettingsThatOneOfSeveralSubscriptionsMakesHoldForAll(t *testing.T) {
 	e := start(t)
 	h, fn := script()
 	e.handle(
-		mesh.OnRaw("orders", "a", fn),
-		with(mesh.OnRaw("orders", "b", fn), func(s *mesh.Subscription) { s.AckWait = 7 * time.Second }),
-		with(mesh.OnRaw("orders", "c", fn), func(s *mesh.Subscription) { s.AckWait = 7 * time.Second }),
+		mesh.Handle(mesh.RawRoute("orders", "a"), fn),
+		with(mesh.Handle(mesh.RawRoute("orders", "b"), fn), func(s *mesh.Subscription) { s.AckWait = 7 * time.Second }),
+		with(mesh.Handle(mesh.RawRoute("orders", "c"), fn), func(s *mesh.Subscription) { s.AckWait = 7 * time.Second }),
 	)
 	for _, typ := range []string{"a", "b", "c"} {
 		ev := e.event("orders")
@@ -103,7 +103,7 @@ func TestAnyTypeServesWhatHasNoHandlerOfItsOwn(t *testing.T) {
 			return nil
 		}
 	}
-	e.handle(mesh.OnRaw("orders", mesh.AnyType, by("any")), mesh.OnRaw("orders", "order.paid", by("paid")))
+	e.handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), by("any")), mesh.Handle(mesh.RawRoute("orders", "order.paid"), by("paid")))
 	for _, c := range []served{{"any", "order.created"}, {"paid", "order.paid"}, {"any", "order.paid.late"}, {"any", "order"}} {
 		ev := e.event("orders")
 		ev.Type = c.typ
@@ -119,7 +119,7 @@ func TestOneSubscriptionOwnsSeveralConsumers(t *testing.T) {
 	e := start(t)
 	h, fn := script()
 	audit := func(consumer string) mesh.Subscription {
-		return with(mesh.OnRaw(consumer, mesh.AnyType, fn), func(s *mesh.Subscription) { s.Name = "audit" })
+		return with(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), fn), func(s *mesh.Subscription) { s.Name = "audit" })
 	}
 	e.handle(audit("orders"), audit("stock"), audit("mail"))
 	for _, consumer := range []string{"orders", "stock", "mail"} {
@@ -140,7 +140,7 @@ func TestReplayReachesTheOneSubscription(t *testing.T) {
 	e := start(t)
 	h, fn := script()
 	_, other := script()
-	e.handle(orders(fn), mesh.OnRaw("stock", ordered, other))
+	e.handle(orders(fn), mesh.Handle(mesh.RawRoute("stock", ordered), other))
 	ev := e.event("orders")
 	ev.Generation = 1
 	e.publishReplay("orders", ev)
@@ -155,9 +155,9 @@ func TestReplayReachesTheOneSubscription(t *testing.T) {
 func TestSecondOwnerOfAConsumerIsRefused(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	e.bind(mesh.OnRaw("orders", ordered, nothing))
+	e.bind(mesh.Handle(mesh.RawRoute("orders", ordered), nothing))
 	for _, claims := range []string{"there", "lost"} {
-		err := e.runError(with(mesh.OnRaw("orders", ordered, nothing), func(s *mesh.Subscription) { s.Name = "other" }))
+		err := e.runError(with(mesh.Handle(mesh.RawRoute("orders", ordered), nothing), func(s *mesh.Subscription) { s.Name = "other" }))
 		if !strings.Contains(err.Error(), "consumer orders is claimed by subscription orders") {
 			t.Errorf("claims %s: %v", claims, err)
 		}
@@ -177,7 +177,7 @@ func TestSecondOwnerOfAConsumerIsRefused(t *testing.T) {
 func TestDurableThatWasMadeForSomethingElseIsRefused(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	e.bind(mesh.OnRaw("orders", ordered, nothing))
+	e.bind(mesh.Handle(mesh.RawRoute("orders", ordered), nothing))
 	made := e.durable("orders").Config
 	type config = jetstream.ConsumerConfig
 	for name, c := range map[string]struct {
@@ -217,7 +217,7 @@ func TestDurableThatWasMadeForSomethingElseIsRefused(t *testing.T) {
 			t.Fatalf("%s: create consumer: %v", name, err)
 		}
 		before := e.durable("orders").Config
-		err := e.runError(mesh.OnRaw("orders", ordered, nothing))
+		err := e.runError(mesh.Handle(mesh.RawRoute("orders", ordered), nothing))
 		if want := "mesh: durable own_orders differs from the subscription: " + c.want; err.Error() != want {
 			t.Errorf("%s: %q, want %q", name, err, want)
 		}
@@ -231,7 +231,7 @@ func TestMeshRunsOnce(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	m := e.mesh(mesh.Config{})
-	e.handleOn(m, mesh.OnRaw("orders", ordered, nothing)).stop()
+	e.handleOn(m, mesh.Handle(mesh.RawRoute("orders", ordered), nothing)).stop()
 	if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "Run called twice") {
 		t.Errorf("second Run: %v", err)
 	}
@@ -240,5 +240,5 @@ func TestMeshRunsOnce(t *testing.T) {
 			t.Errorf("Handle after Run: %v", p)
 		}
 	}()
-	m.Handle(mesh.OnRaw("stock", ordered, nothing))
+	m.Handle(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 }

@@ -162,7 +162,7 @@ func TestRunEndsWhenItsConnectionIsClosedForGood(t *testing.T) {
 			consumer = "busy"
 		}
 		m := e.mesh(mesh.Config{})
-		m.Handle(with(mesh.OnRaw(consumer, ordered, g.handle), func(s *mesh.Subscription) { s.Concurrency = 1 }))
+		m.Handle(with(mesh.Handle(mesh.RawRoute(consumer, ordered), g.handle), func(s *mesh.Subscription) { s.Concurrency = 1 }))
 		ended := make(chan error, 1)
 		go func() { ended <- m.Run(context.Background()) }()
 		await(t, "the durable", func() bool { return e.durable(consumer) != nil })

@@ -72,7 +72,7 @@ func TestTapFailsOnItsOwn(t *testing.T) {
 	e := start(t)
 	owner, own := script(errBoom, nil)
 	tap, fails := script(errBoom)
-	e.handle(orders(own), with(listen("analytics", "orders", fails), func(s *mesh.Subscription) { s.MaxRetries = 3 }))
+	e.handle(orders(own), with(listen("analytics", "orders", fails), func(s *mesh.Subscription) { s.MaxAttempts = 3 }))
 	ev := e.event("orders")
 	ev.MaxRetries = 7
 	ev.Failures = 2
@@ -123,14 +123,14 @@ func TestTapsRecordComesBeforeItsAnswer(t *testing.T) {
 	var steps []step
 	for _, c := range cases {
 		e := start(t)
-		s := step{env: e, p: e.service(settings{Tap: "hooks", MaxRetries: 2, Point: c.point, Hit: c.hit}), ev: e.doing(c.does)}
+		s := step{env: e, p: e.service(settings{Tap: "hooks", MaxAttempts: 2, Point: c.point, Hit: c.hit}), ev: e.doing(c.does)}
 		await(t, "the durable", func() bool { return e.tap("hooks") != nil })
 		s.seq = e.publish(s.ev)
 		steps = append(steps, s)
 	}
 	for _, s := range steps {
 		s.p.awaitKilled()
-		s.p.start(settings{Tap: "hooks", MaxRetries: 2})
+		s.p.start(settings{Tap: "hooks", MaxAttempts: 2})
 	}
 	for i, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -258,7 +258,7 @@ func TestTapAndOwnerOfOneNameAreRefused(t *testing.T) {
 	p := e.handle(listen("hooks", "orders", nothing))
 	await(t, "the tap", func() bool { return e.tap("hooks") != nil })
 	p.stop()
-	hooks := with(mesh.OnRaw("stock", ordered, nothing), func(s *mesh.Subscription) { s.Name = "hooks" })
+	hooks := with(mesh.Handle(mesh.RawRoute("stock", ordered), nothing), func(s *mesh.Subscription) { s.Name = "hooks" })
 	for _, durables := range []string{"there", "deleted"} {
 		for want, sub := range map[string]mesh.Subscription{
 			"orders is the name of another subscription, of kind owner": listen("orders", "stock", nothing),

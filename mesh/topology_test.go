@@ -81,7 +81,7 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 	if outcomes.Retention != jetstream.WorkQueuePolicy || events.Retention != jetstream.LimitsPolicy || failures.MaxMsgsPerSubject != 1 {
 		t.Errorf("retention: %+v", made)
 	}
-	// Release 0.1 gave checkpoints no size.
+	// An existing checkpoint bucket may have no size.
 	checkpoints, err := m.JetStream().Stream(t.Context(), "KV_mesh-floors")
 	if err != nil {
 		t.Fatal(err)
@@ -136,13 +136,13 @@ func TestStreamsAllowMoreConsumersThanTheServerDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := allowed(); n != 1 {
-		t.Fatalf("a stream of release 0.1 allows %d consumers: this test shows nothing", n)
+		t.Fatalf("a stream without the setting allows %d consumers: this test shows nothing", n)
 	}
 	if err := m.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	if n := allowed(); n != 2 {
-		t.Errorf("a stream of release 0.1 allows %d consumers afterwards", n)
+		t.Errorf("a stream without the setting allows %d consumers afterwards", n)
 	}
 	if diff := cmp.Diff(made, streamConfigs(t, m)[events]); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)
@@ -352,7 +352,7 @@ func TestServerThatCannotCarryAMeshIsRefused(t *testing.T) {
 		"no JetStream in account": {natsMesh(t, natsd.Config{ConfigText: []byte(twoAccounts)}, nats.UserInfo("a", "p")), "the server has no JetStream for this account"},
 		"max_payload of 32 KB":    {natsMesh(t, natsd.Config{ConfigText: []byte("max_payload: 32KB")}), "max_payload is 32768 bytes, at least 65536"},
 	} {
-		c.m.Handle(mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+		c.m.Handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 		for what, err := range map[string]error{
 			"apply": c.m.ApplyTopology(t.Context(), small), "verify": c.m.VerifyTopology(t.Context(), small), "Run": c.m.Run(t.Context()),
 		} {

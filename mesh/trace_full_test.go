@@ -20,7 +20,7 @@ func TestHandlersContextCarriesTheWritersTrace(t *testing.T) {
 		span trace.SpanContext
 	}
 	got := make(chan seen, 1)
-	e.handle(mesh.OnRaw("orders", ordered, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+	e.handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 		got <- seen{mesh.TraceID(ctx), trace.SpanContextFromContext(ctx)}
 		return nil
 	}))

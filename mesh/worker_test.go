@@ -19,7 +19,7 @@ func TestHandlersShareGoroutines(t *testing.T) {
 	e := start(t)
 	var mu sync.Mutex
 	goroutines := map[string]int{}
-	sub := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		stack := make([]byte, 64)
 		name, _, _ := bytes.Cut(stack[:runtime.Stack(stack, false)], []byte(" ["))
 		mu.Lock()

@@ -5,7 +5,6 @@ import (
 	"time"
 	_ "time/tzdata" // a handler may run on a machine without time zones
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/cloudevent"
 )
 
@@ -14,7 +13,7 @@ var zones sync.Map // of *time.Location, by name
 // inItsZone returns the event with its Time in the zone of the schedule that made it, if there is one.
 func inItsZone(e Event) Event {
 	name := e.Headers[cloudevent.ZoneHeader]
-	if name == "" || compat.RecurringZone.Old() {
+	if name == "" {
 		return e
 	}
 	zone, known := zones.Load(name)

@@ -17,7 +17,7 @@ import (
 // the endpoint.
 //
 // The check compares the subscription's stored retry limit, which is much higher for webhooks than for handlers.
-// Programs built with release 0.1 do not store the limit; in that case CheckConsumer only logs a warning.
+// If no limit is stored, CheckConsumer only logs a warning.
 func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	consumer := cmp.Or(cfg.Consumer, defaultConsumer)
 	if consumer == defaultConsumer {
@@ -35,7 +35,7 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 		advice.SeveralServices.Warn(m.Logger()).Str("consumer", consumer).Msg("webhooks join an existing subscription: if a service runs it, the two split its events")
 	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)):
 		return &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("%[1]s is handled by a service, which would lose events to the webhook. "+
-			"To send copies, run `jetmesh webhooks create --consumer %[1]s`; if the service is gone, run `jetmesh subs rm %[2]s` first", consumer, owner)}
+			"To send copies, run `jetmesh webhooks create --subscriber %[1]s`; if the service is gone, run `jetmesh subs rm %[2]s` first", consumer, owner)}
 	}
 	return nil
 }

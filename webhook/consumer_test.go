@@ -25,7 +25,7 @@ func TestConsumerOfAServiceIsRefused(t *testing.T) {
 	}
 	for consumer, refused := range map[string]bool{"orders": true, "partners": false, "unused": false} {
 		err := webhook.Config{Consumer: consumer}.CheckConsumer(t.Context(), m)
-		if refused != (err != nil) || refused && !strings.Contains(err.Error(), "webhooks create --consumer orders") {
+		if refused != (err != nil) || refused && !strings.Contains(err.Error(), "webhooks create --subscriber orders") {
 			t.Errorf("%s: CheckConsumer = %v, want a refusal with a remedy: %v", consumer, err, refused)
 		}
 	}

@@ -35,7 +35,7 @@ func TestEndpointWithNothingButFailuresIsDisabled(t *testing.T) {
 	}
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(webhook.Subscription(webhook.Config{
-		Endpoint: to(shaky), Endpoints: map[string]webhook.Endpoint{"order.down": to(down)}, Mesh: m, MaxRetries: 1000, Backoff: mesh.Backoff{Base: 40 * time.Millisecond, Cap: 40 * time.Millisecond},
+		Endpoint: to(shaky), Endpoints: map[string]webhook.Endpoint{"order.down": to(down)}, Mesh: m, MaxAttempts: 1000, Backoff: mesh.Backoff{Base: 40 * time.Millisecond, Cap: 40 * time.Millisecond},
 	}))
 	event := meshtest.Event("webhook")
 	event.Type = "order.down"

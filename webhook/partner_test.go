@@ -70,14 +70,14 @@ func TestBatchIsHalvedBeforeEventsAreGivenUp(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct {
-		answer     func(ids []string) int
-		maxRetries int
-		failed     string // ids
-		whole      bool   // no batch is halved
+		answer      func(ids []string) int
+		maxAttempts int
+		failed      string // ids
+		whole       bool   // no batch is halved
 	}{
 		"refused event": {answer: poisoned(422), failed: "5"},
 		"firewall":      {answer: poisoned(403), failed: "5"},
-		"last attempt":  {answer: poisoned(500), maxRetries: 1, failed: "5"},
+		"last attempt":  {answer: poisoned(500), maxAttempts: 1, failed: "5"},
 		"too large":     {answer: func(ids []string) int { return map[bool]int{true: 413, false: 200}[len(ids) > 2] }},
 		"outage":        {answer: func([]string) int { return 500 }, failed: "01234567", whole: true},
 	} {
@@ -110,7 +110,7 @@ func TestBatchIsHalvedBeforeEventsAreGivenUp(t *testing.T) {
 			defer r.Close()
 			e := endpoint(r.URL)
 			e.RetryClientErrors = new(false)
-			s := newSender(t, webhook.TapConfig{Endpoint: e, Batch: size, MaxRetries: test.maxRetries, Observe: func(a *webhook.Attempt) {
+			s := newSender(t, webhook.TapConfig{Endpoint: e, Batch: size, MaxAttempts: test.maxAttempts, Observe: func(a *webhook.Attempt) {
 				mu.Lock()
 				defer mu.Unlock()
 				logged[a.RequestHeaders()[webhook.HeaderEventID]] = true
@@ -141,7 +141,7 @@ func TestLastAttemptOfABatchEndsWhenEveryRequestFails(t *testing.T) {
 	t.Parallel()
 	const size = 16 // 31 requests, of which the breaker allows 20
 	r := newReceiver(t, func(w http.ResponseWriter, _ *http.Request, _ int) { w.WriteHeader(http.StatusInternalServerError) })
-	s := newSender(t, webhook.TapConfig{Endpoint: endpoint(r.URL), Batch: size, MaxRetries: 1})
+	s := newSender(t, webhook.TapConfig{Endpoint: endpoint(r.URL), Batch: size, MaxAttempts: 1})
 	codes := make([]string, size)
 	var handlers sync.WaitGroup
 	for i := range size {

@@ -68,7 +68,7 @@ func TestEventChoosesItsEndpoint(t *testing.T) {
 	def.Headers = map[string]string{"Authorization": "Bearer of the default"}
 	cfg := webhook.Config{Endpoint: def, Endpoints: map[string]webhook.Endpoint{
 		"order.paid": {URL: byType.URL + "/paid"}, "billing": {URL: named.URL, Method: "PUT", Headers: map[string]string{"X-Team": "billing"}},
-	}, MaxRetries: mesh.NoRetries}
+	}, MaxAttempts: 1}
 	cfg.Endpoint.AllowedHosts = append(cfg.Endpoint.AllowedHosts, "localhost")
 	strict := cfg
 	strict.Consumer = "strict"

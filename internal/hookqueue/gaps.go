@@ -18,7 +18,7 @@ type Gap struct {
 	Until    time.Time `json:"until"`
 	After    int64     `json:"after,omitempty"`    // rows up to this seq are already refilled
 	Refusals int       `json:"refusals,omitempty"` // refills rejected because the queue was full
-	Events   int       `json:"events,omitempty"`   // estimated waiting events; too low if a process before 0.3 wrote the gap
+	Events   int       `json:"events,omitempty"`   // estimated waiting events; too low if the gap was once stored without them
 }
 
 func (g Gap) sameOrigin(o Gap) bool {

@@ -5,5 +5,5 @@
 // the period, the Replay stays until an operator accepts that, by a job with a later start or by declining.
 //
 // A Replay is not a gap, which admin servers refill by themselves: it repeats delivered events too, so an operator must
-// decide. It has a key of its own, because programs of 0.5 drop unknown fields from an endpoint and its state.
+// decide.
 package owedreplay

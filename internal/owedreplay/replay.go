@@ -19,7 +19,7 @@ type Period struct {
 
 // Command returns the command line that replays the period.
 func (p Period) Command() string {
-	return fmt.Sprintf("jetmesh webhooks replay %s --since %s --until %s --all-outboxes", p.Endpoint, p.Since.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("jetmesh webhooks resend %s --since %s --until %s --all-outboxes", p.Endpoint, p.Since.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
 }
 
 // A Replay is a period that an endpoint is owed. It is stored; keep its JSON.
@@ -29,7 +29,6 @@ type Replay struct {
 	Left []string `json:"left,omitempty"` // the names of the other outboxes, once one has made it
 
 	// Purged has the outboxes of Made that may have purged events of the period, and the time from which they had all.
-	// A server of 0.6 drops it.
 	Purged map[string]time.Time `json:"purged,omitempty"`
 }
 

@@ -37,7 +37,7 @@ func TestOnlyAReplayThatReachesTheLossCounts(t *testing.T) {
 func TestDisabledEndpointIsOwedItsWholeBacklog(t *testing.T) {
 	t.Parallel()
 	p := lostPeriod(&endpoints.Endpoint{ID: "a", CreatedAt: hour(-1000)}, webhook.State{Disabled: true, ChangedAt: hour(-48)}, hour(0), hour(1))
-	if want := "jetmesh webhooks replay a --since 2026-01-28T08:00:00Z --until 2026-01-31T08:00:01Z --all-outboxes"; p.Command() != want {
+	if want := "jetmesh webhooks resend a --since 2026-01-28T08:00:00Z --until 2026-01-31T08:00:01Z --all-outboxes"; p.Command() != want {
 		t.Errorf("got %s, want %s", p.Command(), want)
 	}
 }

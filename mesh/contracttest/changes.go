@@ -157,7 +157,8 @@ func unknowns(f shape.File) (lines []string) {
 		}
 		lines = append(lines, describe(title(w.Type, w.Consumer, w.Reply), who, found)...)
 	}
-	for _, r := range f.AsOfRelease05().Readers { // a Late may not read at all
+	for _, r := range f.Readers {
+		r = r.WithoutLate() // a Late may not read at all
 		found := shape.Compare(shape.Writer{Shape: r.Shape}, shape.Reader{Shape: r.Shape, Unknown: r.Unknown})
 		lines = append(lines, describe(title(r.Type, "", r.Reply), r.Subscription, found)...)
 	}

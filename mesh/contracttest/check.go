@@ -83,11 +83,6 @@ func Check(t testing.TB, path string, s Service) {
 			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
-		isCommitted := func(f shape.File) bool { return bytes.Equal(committed.Encode(), f.Encode()) }
-		if isCommitted(now.AsOfRelease05()) || isCommitted(now.AsOfRelease04()) || isCommitted(now.AsOfRelease03()) {
-			t.Logf("%s lacks what this release adds. Run the test without the variable CI, and commit the file.", path)
-			return
-		}
 		t.Fatalf("contracttest: %s is missing or out of date. Run the test without the variable CI, and commit the file.", path)
 	}
 	if err := write(path, now.Encode()); err != nil {

@@ -74,7 +74,7 @@ func TestEveryKindOfHandlerIsInTheFile(t *testing.T) {
 	}
 }
 
-func TestFileWithoutTheStepsOfFlowsPassesInCI(t *testing.T) {
+func TestFileWithoutTheStepsOfFlowsIsOnlyOutOfDate(t *testing.T) {
 	nap := flow.New(outbox.New(nil), flow.Definition[order]{Name: "nap", Steps: []flow.Step[order]{flow.Sleep[order](time.Hour)}})
 	service := publishes[order]()
 	service.Handles = []mesh.Subscription{nap.Subscription()}
@@ -83,11 +83,23 @@ func TestFileWithoutTheStepsOfFlowsPassesInCI(t *testing.T) {
 	if err != nil || f.Flows[0].Steps == nil {
 		t.Fatalf("got %+v, %v, want a flow with its steps", f, err)
 	}
-	if err := os.WriteFile(path, f.AsOfRelease04().Encode(), 0o644); err != nil {
+	f.Flows[0].Steps = nil
+	if err := os.WriteFile(path, f.Encode(), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	expectOutOfDate(t, path, service)
+}
+
+// expectOutOfDate checks that the file conflicts with nothing in the service, and that only CI refuses it.
+func expectOutOfDate(t *testing.T, path string, s contracttest.Service) {
+	t.Helper()
+	catch := &fataltest.T{TB: t}
 	t.Setenv("CI", "true")
-	contracttest.Check(t, path, service)
+	catch.Fails("out of date", func() { contracttest.Check(catch, path, s) })
+	t.Setenv("CI", "")
+	contracttest.Check(t, path, s)
+	t.Setenv("CI", "true")
+	contracttest.Check(t, path, s)
 }
 
 // stores returns a service whose flow has the data S.
@@ -147,10 +159,9 @@ func TestRenameThatOnlyLateMayReadWarns(t *testing.T) {
 	}
 }
 
-func TestFileWithoutWhatLateReadsPassesInCI(t *testing.T) {
-	path := commit(t, awaits[order](false)) // as release 0.5 writes it for both
-	t.Setenv("CI", "true")
-	contracttest.Check(t, path, awaits[order](true))
+func TestFileWithoutWhatLateReadsIsOnlyOutOfDate(t *testing.T) {
+	path := commit(t, awaits[order](false))
+	expectOutOfDate(t, path, awaits[order](true))
 }
 
 func TestSecondStepOfATypeAsksForBothNames(t *testing.T) {

@@ -24,10 +24,7 @@ func TestFileTellsOfOnResetAndMayLackIt(t *testing.T) {
 	t.Setenv("CI", "")
 	contracttest.Check(t, path, s)
 	s.Handles = append(s.Handles, outbox.OnReset(box, "loyalty", func(context.Context, pgx.Tx) error { return nil }))
-	t.Setenv("CI", "true")
-	contracttest.Check(t, path, s) // release 0.4 wrote the same file with OnReset
-	t.Setenv("CI", "")
-	contracttest.Check(t, path, s)
+	expectOutOfDate(t, path, s)
 	if file, err := os.ReadFile(path); err != nil || !strings.Contains(string(file), `"reset": true`) {
 		t.Errorf("got %s and error %v, want a reader with a reset", file, err)
 	}

@@ -66,7 +66,7 @@ type Event struct {
 	// the subscription's setting. Writing the event moves the value to MaxRetries.
 	MaxAttempts int `json:",omitempty"`
 	// MaxRetries is the field in which a stored or delivered event has its limit. It too counts the first attempt. A writer
-	// sets MaxAttempts, but this older name also works.
+	// sets MaxAttempts, but this field also works.
 	MaxRetries int
 	// Time is when the event happened; default: when it is written.
 	Time time.Time
@@ -87,15 +87,15 @@ type Event struct {
 	Republished bool
 	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry,
 	// replay and refill. Compare it only between events of one outbox. It follows the order of commits where the writer
-	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when a relay
-	// before 0.3 sent the event. A published event's copies are numbered when they are made, so compare Position there.
+	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as in a dead
+	// letter without one. A published event's copies are numbered when they are made, so compare Position there.
 	// If the outbox's database loses commits, as in a restore, their numbers are used again.
 	Sequence int64
 	// Position tells older published events from newer ones, across all types, subscribers and rebuilds: it is the
 	// event's place in its outbox's log. Compare it only between events of one Source. LoggedAt is when the event entered
-	// that log, soon after its commit. Both are zero for a written event, and for a copy that a relay of release 0.3 has made.
+	// that log, soon after its commit. Both are zero for a written event, and for a copy that was stored without them.
 	//
-	// Positions have gaps. If the database loses commits, a relay of 0.5 skips their positions, unless NATS has lost its
+	// Positions have gaps. If the database loses commits, the relay skips their positions, unless NATS has lost its
 	// data too. An event that was being numbered then may arrive again with a higher one.
 	Position int64     `json:",omitempty"`
 	LoggedAt time.Time `json:",omitzero"`

@@ -135,7 +135,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		case cloudevent.HdrTraceParent:
 			e.TraceParent = value
 		case cloudevent.HdrTraceState:
-			e.TraceState = lineage.Without(value) // a relay before 0.3 sends the cause
+			e.TraceState = lineage.Without(value) // a stored message may have the cause here
 		case cloudevent.HdrMaxRetries:
 			number(&e.MaxRetries, lower, value)
 			if e.MaxRetries == 0 {

@@ -56,8 +56,8 @@ type Record struct {
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`
 
-	// Wait says why a failed event waits now: "retry", "postponed", "no_handler", "cancelled" or "fault". It is empty if
-	// a program before 0.8 wrote the record last.
+	// Wait says why a failed event waits now: "retry", "postponed", "no_handler", "cancelled" or "fault". A stored
+	// record may lack it.
 	Wait string `json:"wait,omitempty"`
 	// WaitReason is the text of the last run, if that came after the failure and was no attempt.
 	WaitReason string `json:"waitReason,omitempty"`

@@ -32,7 +32,7 @@ type Attempt struct {
 	ErrorCode string        `json:"errorCode,omitempty"`
 	Error     string        `json:"error,omitempty"`
 
-	Request *Request  `json:"request,omitempty"` // nil if no request was made, or release 0.1 stored the attempt
+	Request *Request  `json:"request,omitempty"` // nil if no request was made, or the attempt was stored without it
 	Halved  *[]string `json:"halved,omitempty"`  // see [webhook.Attempt.Halved]; a pointer keeps attempts comparable
 
 	Seq      uint64 `json:"-"` // the entry's sequence in the log stream

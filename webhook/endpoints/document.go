@@ -5,9 +5,7 @@ import (
 	"time"
 )
 
-// An envelope hides an endpoint from release 0.1, which ignores unknown fields and would, for example, send one
-// tenant the events of all tenants. Endpoints that use newer features are stored under V2. Release 0.1 sees an
-// endpoint without URL and consumers: it neither runs nor changes it, and leaves its failures alone.
+// An envelope is one of the two stored forms of an endpoint, with its fields under V2. The other form is flat.
 type envelope struct {
 	ID        string          `json:"id"`
 	Name      string          `json:"name"`
@@ -30,12 +28,12 @@ func (e Endpoint) MarshalJSON() ([]byte, error) {
 	return json.Marshal(endpointFields(e))
 }
 
-// UnmarshalJSON reads the stored form of any release.
+// UnmarshalJSON reads both stored forms.
 func (e *Endpoint) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, &struct {
 		*endpointFields
 		V2 *endpointFields `json:"v2"`
 	}{(*endpointFields)(e), (*endpointFields)(e)})
-	e.setSecretSchemes() // releases before 0.3 drop the secrets' schemes when they save an endpoint
+	e.setSecretSchemes() // a stored endpoint may lack its secrets' schemes
 	return err
 }

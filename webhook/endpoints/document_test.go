@@ -7,7 +7,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// Release 0.2 drops the schemes of secrets whenever it saves an endpoint.
+// A stored endpoint may lack the schemes of its secrets.
 func TestOldSecretKeepsItsSchemeWhenAnEarlierReleaseSavedTheEndpoint(t *testing.T) {
 	t.Parallel()
 	const stored = `{"id":"a","defaultScheme":true,"settings":{"Scheme":"","Secrets":[{"Value":"a plain secret"},{"Value":"whsec_b2xk"}]}}`

@@ -23,7 +23,7 @@ type Endpoint struct {
 	Types     []string `json:"types,omitempty"` // event types, such as order.created or the prefix order.*; empty means all
 	// MaxAttempts is at most 1000; default 300, or 10 for an owner. The registry moves the value to MaxRetries.
 	MaxAttempts int `json:"-"`
-	// MaxRetries is the older name of MaxAttempts, and the field in which a stored endpoint has its limit.
+	// MaxRetries is the field in which a stored endpoint has its limit. It too counts the first attempt.
 	MaxRetries int `json:"maxRetries,omitempty"`
 	// Owner makes the endpoint the handler of its single consumer; see [webhook.Owner]. It cannot be changed.
 	Owner bool `json:"owner,omitempty"`
@@ -208,7 +208,7 @@ func (e *Endpoint) complete() error {
 }
 
 // setSecretSchemes sets a scheme on each secret if the endpoint has both whsec_ secrets and others. The endpoint's own
-// scheme stays sha256, because releases before 0.3 refuse to run an endpoint whose scheme does not suit every secret.
+// scheme stays sha256, which suits every secret.
 func (e *Endpoint) setSecretSchemes() {
 	secrets := slices.Clone(e.Settings.Secrets)
 	for i := range secrets {

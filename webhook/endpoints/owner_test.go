@@ -49,13 +49,13 @@ func TestAnswerOfAnOwnerIsTheStatusOfTheEvent(t *testing.T) {
 	}
 	f.AwaitStatus(write("204"), outbox.StatusDispatched) // 410 has not disabled it
 
-	var firstRelease struct {
+	var flat struct {
 		ID        string
 		Consumers []string
 		Settings  struct{ URL string }
 	}
 	data, _ := json.Marshal(e)
-	if err := json.Unmarshal(data, &firstRelease); err != nil || firstRelease.ID != e.ID || firstRelease.Consumers != nil || firstRelease.Settings.URL != "" {
-		t.Errorf("release 0.1 would run it as a tap: %+v, %v", firstRelease, err)
+	if err := json.Unmarshal(data, &flat); err != nil || flat.ID != e.ID || flat.Consumers != nil || flat.Settings.URL != "" {
+		t.Errorf("an owner is not stored in an envelope: %+v, %v", flat, err)
 	}
 }

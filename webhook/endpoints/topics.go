@@ -73,7 +73,7 @@ func (r Registry) SyncTopics(ctx context.Context) error {
 func wantedTopics(list []*Endpoint) map[string]time.Time {
 	wanted := map[string]time.Time{}
 	for _, e := range list {
-		if !e.TakesTopics() || e.checkTopics() != nil { // an admin server before 0.3 stores endpoints without this check
+		if !e.TakesTopics() || e.checkTopics() != nil { // a stored endpoint may fail this check
 			continue
 		}
 		for _, eventType := range e.Types {

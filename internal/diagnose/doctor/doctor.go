@@ -172,7 +172,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.db == nil {
 		return findings
 	}
-	for _, c := range []check{checkPostgresVersion, checkSettings, checkHiddenRows, checkGrants, checkProxy, checkWAL, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkStandby, checkLocks, checkMigrationLock} {
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkHiddenRows, checkGrants, checkProxy, checkWAL, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkStandby, checkLocks} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	if e.tableLocked {
@@ -199,7 +199,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkProcessClashes, checkHoldingProcesses, checkUnfinishedChange, checkDeadLetters, checkCommands, checkFailingCommands, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkProcessClashes, checkUnfinishedChange, checkDeadLetters, checkCommands, checkFailingCommands, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 		if e.noJetStream { // every later check would fail for that reason
 			e.closeNATS()

@@ -287,7 +287,7 @@ func TestUnreadOutcomesAreReported(t *testing.T) {
 	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcome is unread"); !strings.Contains(f.Advice, "jetmesh outbox forget "+source) {
 		t.Errorf("got advice %q, want jetmesh outbox forget %s", f.Advice, source)
 	}
-	// A copy of it, and one that has taken its place while a relay of release 0.1 works.
+	// A copy of it, and one that has taken its place while no relay has read its outcomes.
 	p.exec(`update mesh.meta set original_sources = array['` + source + `']::uuid[]`)
 	_, by = examine(t, p.cfg)
 	expect(t, by, "outbox.copied", doctor.OK, "a copy of "+source+"; if the original is gone, run `jetmesh outbox adopt`")
@@ -296,8 +296,8 @@ func TestUnreadOutcomesAreReported(t *testing.T) {
 	}
 	p.exec(`update mesh.meta set original_sources = '{}', former_sources = original_sources`)
 	_, by = examine(t, p.cfg)
-	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcome is unread"); !strings.Contains(f.Advice, "start a relay of 0.2 or newer") || by["outbox.copied"].Check != "" {
-		t.Errorf("got %+v and %+v, want the advice to start a relay of 0.2 or newer, and no outbox.copied", f, by["outbox.copied"])
+	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcome is unread"); !strings.Contains(f.Advice, "former id of this outbox: start its relay") || by["outbox.copied"].Check != "" {
+		t.Errorf("got %+v and %+v, want the advice to start its relay, and no outbox.copied", f, by["outbox.copied"])
 	}
 	// Another database's outbox, or another server.
 	p.exec(`update mesh.meta set source_id = gen_random_uuid()`)

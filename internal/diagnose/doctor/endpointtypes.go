@@ -35,7 +35,7 @@ var checkEndpointTypes = check{"topics.unsubscribed", func(ctx context.Context, 
 		}
 		f := ok("endpoint %s: it gets no published events of %s, because it takes only written ones", endpoint.Name, joinFirstFew(types, ", ")).
 			fact(EndpointFact, endpoint.Name).fact("types", types).advises(advice.WrittenOnly).
-			level(Warning, "create it again with --topic in place of --type; a tenant's token needs --consumer %s for that", endpoints.TopicsConsumer)
+			level(Warning, "create it again with --topic in place of --type; a tenant's token needs --subscriber %s for that", endpoints.TopicsConsumer)
 		f.Subject = endpoint.ID
 		findings = append(findings, f)
 	}

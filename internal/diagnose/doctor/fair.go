@@ -54,7 +54,7 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 			level(Warning, "publish the events, and let the endpoints take them through the subscriber %s", endpoints.TopicsConsumer), true
 	case (d.Pending > plainBacklog || lasts) && d.FairBy != "":
 		return ok("%d events are in the stream, in plain order", d.Pending).fact("events", d.Pending).
-			level(Warning, "upgrade relays from before 0.5; events that were sent before FairBy was set keep their order"), true
+			level(Warning, "%s; events that were sent before FairBy was set keep their order", facts.BacklogRemedy(d, "run more processes")), true
 	case q != nil && d.FairBy != "" && len(q.Tenants) == 1 && q.Tenants[0].Tenant == "":
 		return ok("none of the %s has the header %s, so they wait in plain order", quantity.Of(q.Events, "waiting event"), d.FairBy).fact("events", q.Events).
 			level(Warning, "correct FairBy, or give the events that header").advises(advice.FairHeader), true

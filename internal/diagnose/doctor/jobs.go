@@ -39,6 +39,6 @@ func stalledJobFinding(j upkeep.StalledJob) Finding {
 			level(Warning, "see \"job cannot continue\" in the log of the admin server of %s", outbox).stopsWork()
 	}
 	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, formatAge(j.StalledFor), outbox).
-		level(Warning, "run `jetmesh serve` of 0.3 or newer with the role admin on that database; if the database has moved, `jetmesh outbox adopt`; "+
+		level(Warning, "run `jetmesh serve` with the role admin on that database; if the database has moved, `jetmesh outbox adopt`; "+
 			"if it is gone, `jetmesh jobs cancel %s`", j.ID)
 }

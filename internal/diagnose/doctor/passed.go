@@ -86,7 +86,7 @@ func (e *examination) passedOverFindings(tap string, t taptypes.Types) (findings
 
 func (e *examination) refillFinding(tap string, s taptypes.Span, types []string) Finding {
 	slices.Sort(types)
-	command := fmt.Sprintf("jetmesh subs refill %s --consumer %s", tap, s.Consumer)
+	command := fmt.Sprintf("jetmesh subs resend %s --subscriber %s", tap, s.Consumer)
 	if !slices.Contains(types, taptypes.Any) {
 		command += " --type " + strings.Join(types, ",")
 	}

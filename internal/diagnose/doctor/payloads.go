@@ -5,7 +5,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/sharedpayload"
 )
 
@@ -33,26 +32,5 @@ var checkPayloads = check{"outbox.payloads", func(ctx context.Context, e *examin
 		return []Finding{ok("some handled copies have yet to get their payloads back").fact("mode", mode).
 			level(Warning, "unless it is still running, run `jetmesh outbox keep-payloads per-copy` again")}, nil
 	}
-	f := ok("published payloads are kept once, in the topic log").fact("mode", mode)
-	older, err := e.olderProcesses(ctx)
-	if len(older) > 0 {
-		f.Found += ", where releases before 0.8 cannot read them: " + joinFirstFew(older, ", ")
-		f = f.fact("olderProcesses", older).level(Warning, "upgrade these, or run `jetmesh outbox keep-payloads per-copy`; they would resend an event without its payload")
-	}
-	return []Finding{f}, err
+	return []Finding{ok("published payloads are kept once, in the topic log").fact("mode", mode)}, nil
 }}
-
-func (e *examination) olderProcesses(ctx context.Context) ([]string, error) {
-	if e.m == nil {
-		return nil, nil
-	}
-	older, err := topicwatch.OlderProcesses(ctx, e.m, e.sources.Source, e.lease)
-	if err != nil || !e.mayRead(ctx, "KV_"+e.m.Names.AdminBucket()) {
-		return older, err
-	}
-	found, err := topicwatch.HasOlderAdminServer(ctx, e.m, e.sources.Source)
-	if found {
-		older = append(older, "an admin server")
-	}
-	return older, err
-}

@@ -87,7 +87,7 @@ func (s *serverState) finding(name string) Finding {
 		return ok("server %s does not answer the leader of %s", name, streamCount(s.silent)).
 			level(Warning, "run doctor again; if this persists, read the server's log, and stop no other server").fact("streams", s.silent)
 	case len(s.behind) > 0:
-		return ok("server %s is up to %d operations behind on %s", name, s.lag, streamCount(s.behind)).
+		return ok("server %s is up to %s behind on %s", name, quantity.Of(s.lag, "operation"), streamCount(s.behind)).
 			level(Warning, "stop no other server until it has caught up; if the lag grows, check its disk and network").fact("streams", s.behind).fact("lag", s.lag)
 	}
 	return ok("")

@@ -37,11 +37,10 @@ type Finding struct {
 
 	Runbook string `json:"runbook,omitempty"` // link to the manual; empty if Level is OK
 
-	code        advice.Code // set if the finding is about a possible mistake
-	outage      bool        // work has stopped, although the level may be only a warning
-	unchecked   bool        // the check could not be carried out
-	unanswered  bool        // because its time ran out
-	relaySilent bool        // a relay holds the lease, but reports no topics
+	code       advice.Code // set if the finding is about a possible mistake
+	outage     bool        // work has stopped, although the level may be only a warning
+	unchecked  bool        // the check could not be carried out
+	unanswered bool        // because its time ran out
 
 	harm  harm   // beyond that of its check; see causes
 	cause string // the check that may explain this finding; the advice then refers to it

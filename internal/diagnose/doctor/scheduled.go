@@ -18,7 +18,7 @@ func overdueAdvice(groups []overdue.Group, flag string) string {
 	byReason := map[string]string{
 		overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel" + flag + "`, and write it again with a new key",
 		overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
-		overdue.NotMoved: "run a relay of 0.3 or newer, with the grants that `jetmesh migrate grants` prints; or end the transaction that moves or cancels the event",
+		overdue.NotMoved: "run a relay with the grants that `jetmesh migrate grants` prints; or end the transaction that moves or cancels the event",
 	}
 	var remedies []string
 	for _, g := range groups {
@@ -27,8 +27,7 @@ func overdueAdvice(groups []overdue.Group, flag string) string {
 	return strings.Join(remedies, "; ")
 }
 
-// checkScheduled reports overdue scheduled events. A relay of release 0.1 ignores scheduled events without
-// logging anything.
+// checkScheduled reports overdue scheduled events.
 var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var groups []overdue.Group
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {

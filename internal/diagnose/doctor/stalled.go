@@ -111,11 +111,11 @@ func (e *examination) excusePlannedWaits(findings []Finding) {
 			if s.Kind != mesh.KindOwner || !slices.Contains(s.Consumers, f.Subject) {
 				continue
 			}
-			postponed := e.health.PostponedInOrder(s.Name) // by a running process. The ids are for release 0.7
+			postponed := e.health.PostponedInOrder(s.Name) // by a running process
 			switch run := e.health.LongRunBefore(s.Name, id, time.Duration(secs)*time.Second); {
 			case run != "":
 				f.Found = run + ", which is within its Timeout"
-			case postponed.Events > 0 && f.Facts["wait"] == string(eventstate.WaitPostponed), slices.Contains(postponed.IDs, id):
+			case postponed.Events > 0 && f.Facts["wait"] == string(eventstate.WaitPostponed):
 				f.Found = "its handler has postponed event " + id
 			case head != "" && s.Durable != nil && s.Durable.Ordered:
 				f.Found = "event " + id + " waits for the retry of event " + head

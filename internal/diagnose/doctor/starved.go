@@ -18,19 +18,17 @@ import (
 const countOnceTransactions = `select count(*) from pg_locks where locktype = 'relation' and mode = 'RowExclusiveLock' and relation = to_regclass($1)
 	and database = (select oid from pg_database where datname = current_database())`
 
-// nameStarvedRelay rewrites the findings that would call a relay killed or outdated, if it is more likely waiting for a
-// connection behind the handlers of its own process. Such a relay reports nothing, so the signs are indirect.
+// nameStarvedRelay rewrites the finding that would call a relay killed, if it is more likely waiting in a connection
+// pooler behind the handlers of its own process. Such a relay reports nothing, so the signs are indirect.
 func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) {
-	expired := e.lease.Holder != "" && !e.lease.Held() && !slices.ContainsFunc(findings, endsLease.isDoneBy)
-	silent := slices.IndexFunc(findings, func(f Finding) bool { return f.relaySilent })
-	if !expired && silent < 0 {
+	if e.lease.Holder == "" || e.lease.Held() || slices.ContainsFunc(findings, endsLease.isDoneBy) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
 	processes, _ := upkeep.Processes(ctx, e.m) // other checks report the error
 	i := slices.IndexFunc(processes, func(p roster.Process) bool { return sameProcess(p.Instance, e.lease.Holder) })
-	if i < 0 || !expired && !processes[i].CanRecall { // without CanRecall it is from before 0.3, and indeed too old for topics
+	if i < 0 {
 		return
 	}
 	var running int
@@ -40,20 +38,20 @@ func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) 
 	// A killed process stays listed for minutes, so the entry alone proves nothing.
 	p := processes[i]
 	reportsStarvation := len(p.Starved) > 0 && e.m.Now().Sub(p.SeenAt) <= roster.HungReportTTL
-	outlivedLease := expired && p.SeenAt.After(e.leaseEnd)
+	outlivedLease := p.SeenAt.After(e.leaseEnd)
 	if running == 0 && !reportsStarvation && !outlivedLease {
 		return
 	}
 	// The running handlers may be those of another process.
-	mayBeKilled := expired && len(processes) > 1 && !reportsStarvation && !outlivedLease
+	mayBeKilled := len(processes) > 1 && !reportsStarvation && !outlivedLease
+	const remedy = "raise the connection pooler's pool size above the handlers' Concurrency"
 	for i, f := range findings {
 		if f.Check == checkLease.name && mayBeKilled {
-			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program to 0.4 or newer"
-		} else if i == silent || f.Check == checkLease.name {
+			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: " + remedy
+		} else if f.Check == checkLease.name {
 			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %s a connection",
 				e.lease.Holder, quantity.Phrase(running, "transactional handler holds", "transactional handlers hold"))
-			findings[i] = f.fact("starved", true).level(Error,
-				"upgrade that program to 0.4 or newer, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
+			findings[i] = f.fact("starved", true).level(Error, remedy)
 		}
 	}
 }

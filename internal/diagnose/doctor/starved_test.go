@@ -43,8 +43,8 @@ func TestProcessWhosePoolIsExhaustedIsNamed(t *testing.T) {
 	examineUntil(t, p.cfg, "the free connection", func(by map[string]doctor.Finding) bool { return by[check].Level == "" })
 }
 
-// A relay before 0.4 shares its pool with the handlers. Its lease expires, or it holds the lease in silence.
-func TestStarvedRelayIsNotCalledKilledOrOutdated(t *testing.T) {
+// Behind a connection pooler, the handlers can take the connections that the relay needs for its lease.
+func TestStarvedRelayIsNotCalledKilled(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	stopRelay := p.serve()
@@ -62,14 +62,6 @@ func TestStarvedRelayIsNotCalledKilledOrOutdated(t *testing.T) {
 	p.exec(`update mesh.meta set lease_holder = 'shop-7-cd34', lease_epoch = lease_epoch + 1, lease_until = now()`)
 	_, by := examineUntil(t, p.cfg, "the starved relay", func(by map[string]doctor.Finding) bool { return by["relay.lease"].Facts["starved"] == true })
 	expect(t, by, "relay.lease", doctor.Error, starved)
-
-	p.exec(publishedAnHourAgo)
-	meshtest.Await(t, "an examination within the lease", func() bool {
-		p.exec(`update mesh.meta set lease_until = now() + interval '9 seconds'`)
-		_, by = examine(t, p.cfg)
-		return by["topics.waiting"].Facts["reason"] != "topic_no_relay"
-	})
-	expect(t, by, "topics.waiting", doctor.Error, starved)
 
 	beside := meshtest.On(t, p.Pool, p.NC)
 	beside.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))

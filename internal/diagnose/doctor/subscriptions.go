@@ -76,7 +76,7 @@ func rewindFindings(facts *subhealth.Facts) (findings []Finding) {
 }
 
 // findUnlistedProcesses adds to running the subscriptions whose durables are in use, although the roster lists no process
-// for them. Processes of release 0.1 do not register.
+// for them. A process does not register while the checkpoint bucket is half full.
 func (e *examination) findUnlistedProcesses(ctx context.Context, list []mesh.SubscriptionState, running map[string]bool) error {
 	idle := map[string]mesh.Durable{}
 	for _, s := range list {
@@ -234,7 +234,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 func (e *examination) unreadAdvice(source string) string {
 	switch {
 	case slices.Contains(e.sources.Former, source):
-		return "this is a former id of this outbox: start a relay of 0.2 or newer, since release 0.1 does not read its outcomes"
+		return "this is a former id of this outbox: start its relay, which reads these outcomes too"
 	case slices.Contains(e.sources.Original, source):
 		return "this outbox is a copy of that outbox: if the original is gone, run `jetmesh outbox adopt`, else start its relay"
 	default:

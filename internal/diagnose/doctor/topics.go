@@ -111,7 +111,7 @@ func unpublishedFindings(m *topicwatch.Mesh) []Finding {
 	return []Finding{f}
 }
 
-// checkTopicLog reports published events that wait for the relay. A relay before 0.3 ignores them without logging anything.
+// checkTopicLog reports published events that wait for the relay.
 var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var log topicwatch.Log
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
@@ -125,10 +125,6 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 		log.Due = topicwatch.Backlog{}
 	}
 	p, stalled := log.Stall(e.topics, e.Unpublished)
-	if p.Reason == topicwatch.OldRelay && e.topics != nil {
-		log.IdentifyRelay(ctx, e.m)
-		p, stalled = log.Stall(e.topics, e.Unpublished)
-	}
 	if !stalled {
 		return nil, nil
 	}
@@ -142,7 +138,5 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 }}
 
 func problemFinding(p topicwatch.Problem) Finding {
-	f := ok("%s", p.Text).fact("reason", p.Reason).fact("events", p.Events).level(Warning, "%s", p.Advice)
-	f.relaySilent = p.Reason == topicwatch.OldRelay
-	return f
+	return ok("%s", p.Text).fact("reason", p.Reason).fact("events", p.Events).level(Warning, "%s", p.Advice)
 }

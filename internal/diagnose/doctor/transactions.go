@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/wal"
+	"jetmesh/internal/text/quantity"
 )
 
 // The checks in this file find obstacles to vacuum. The outbox is updated constantly, and grows while any snapshot can
@@ -133,7 +134,7 @@ var checkReplicationSlots = check{"postgres.replication_slots", func(ctx context
 			}
 			f = f.level(Warning, "if its reader does not come back, select pg_drop_replication_slot('%s'): the disk fills up", s.Name)
 		case s.WAL > maxSlotWAL || s.XIDs > maxSlotXIDAge:
-			f.Found += fmt.Sprintf("; it is %d transactions behind", s.XIDs)
+			f.Found += "; it is " + quantity.Of(s.XIDs, "transaction") + " behind"
 			f = f.level(Warning, "find out why its reader lags")
 		}
 		findings = append(findings, f)

@@ -80,8 +80,8 @@ func handoverAdvice(owner mesh.Durable) string {
 	case owner.Paused:
 		return "run `jetmesh subs resume " + owner.Subscription + "`"
 	case owner.Lag() > 0:
-		return "run a process of " + owner.Subscription + " and let it catch up; the active relay must be 0.3 or newer"
+		return "run a process of " + owner.Subscription + " and let it catch up"
 	default:
-		return "unless the handover is under way, upgrade the active relay: relays before 0.3 hand nothing over"
+		return "unless the handover is under way, see the active relay's log"
 	}
 }

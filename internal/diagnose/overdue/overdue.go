@@ -77,7 +77,7 @@ func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error)
 	if err != nil {
 		return nil, err
 	}
-	var readable bool // a role whose grants predate topics may not read the table
+	var readable bool // the role may lack the grant
 	err = tx.QueryRow(ctx, schema.SQL(`select has_table_privilege(to_regclass('{{schema}}.topic_scheduled'), 'select') is true`)).Scan(&readable)
 	if err != nil || !readable {
 		return groups, err

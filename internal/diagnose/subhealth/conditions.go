@@ -204,8 +204,9 @@ func (s *subject) gaps() {
 	if missed > 0 {
 		s.add(Condition{
 			State: Missed, Level: attentionIf(!IsWebhooks(s.sub)), Since: since, Facts: map[string]any{"missed": missed}, // an admin server refills endpoints
-			Evidence: fmt.Sprintf("missed %d events that were trimmed before it read them, since %s", missed, since.UTC().Format(time.RFC3339)),
-			Remedy:   fmt.Sprintf("send the missed events again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.sub.Name),
+			Evidence: fmt.Sprintf("missed %s, since %s",
+				quantity.Phrase(missed, "event that was trimmed before it read it", "events that were trimmed before it read them"), since.UTC().Format(time.RFC3339)),
+			Remedy: fmt.Sprintf("send the missed events again: `jetmesh subs show %s`, then `jetmesh subs resend`", s.sub.Name),
 		})
 	}
 }
@@ -217,7 +218,7 @@ func (s *subject) relay() {
 }
 
 func (s *subject) retries() {
-	failed := s.failures.Retrying - max(s.failures.Planned, s.PostponedInOrder(s.sub.Name).Failed) // only the latter knows those of 0.7
+	failed := s.failures.Retrying - s.failures.Planned
 	missing := s.missingHandlers()
 	if slices.ContainsFunc(s.found, func(c Condition) bool { return c.Unhandled }) { // the stall names them
 		missing = nil

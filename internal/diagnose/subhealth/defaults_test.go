@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/natsx/roster"
 )
 
 func TestLongRunsAndPostponementsDependOnTheProgramsDefaults(t *testing.T) {
+	t.Parallel()
 	longRun := func(s *scene) {
 		s.wait(4, 2*time.Minute)
 		s.process.Subscriptions[0].Concurrency = 1
@@ -20,33 +20,29 @@ func TestLongRunsAndPostponementsDependOnTheProgramsDefaults(t *testing.T) {
 		return func(s *scene) {
 			s.sub.Durable.Ordered = true
 			s.wait(2, time.Hour)
-			s.Failures["mail"] = Failures{Retrying: failed}
+			s.Failures["mail"] = Failures{Retrying: failed, Planned: failed}
 			s.process.Subscriptions[0].Postponed = &roster.Postponed{Events: 2, Failed: failed}
 		}
 	}
 	for name, c := range map[string]struct {
 		arrange        func(*scene)
-		difference     compat.Difference
 		plain, adopted string
 	}{
-		"a long run":               {longRun, compat.LongRuns, "healthy ok", "stalled notice"},
-		"postponed":                {postponed, compat.PostponedHealth, "retrying notice", "healthy ok"},
-		"in order":                 {inOrder(0), compat.PostponedHealth, "healthy ok", "healthy ok"},
-		"in order after a failure": {inOrder(2), compat.PostponedHealth, "blocked notice", "healthy ok"},
+		"a long run":               {longRun, "healthy ok", "stalled notice"},
+		"postponed":                {postponed, "retrying notice", "healthy ok"},
+		"in order":                 {inOrder(0), "healthy ok", "healthy ok"},
+		"in order after a failure": {inOrder(2), "blocked notice", "healthy ok"},
 	} {
-		expect := func(release, variable, want string) {
-			t.Setenv(compat.Variable, variable)
+		expect := func(release, want string) {
 			s := newScene("mail", false)
 			s.process.Defaults = release
 			c.arrange(s)
 			if h := s.health(); h.State+" "+h.Level != want {
-				t.Errorf("%s, with Defaults %q and the variable %q: %s %s, want %s", name, release, variable, h.State, h.Level, want)
+				t.Errorf("%s, with Defaults %q: %s %s, want %s", name, release, h.State, h.Level, want)
 			}
 		}
-		expect("", "", c.plain)
-		expect("0.7", "", c.adopted)
-		expect("", "0.7", c.adopted)
-		expect("", string(c.difference), c.adopted)
+		expect("", c.plain)
+		expect("0.7", c.adopted)
 	}
 }
 

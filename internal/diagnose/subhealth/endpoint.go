@@ -82,7 +82,7 @@ func (e Endpoint) refillReports() (found []Condition) {
 		found = append(found, Condition{
 			State: Missed, Level: Attention, Since: e.UnorderedSince, Endpoint: e.ID,
 			Evidence: "was refilled out of order with the events since " + since,
-			Remedy:   fmt.Sprintf("if the receiver needs the order, run `jetmesh webhooks replay %s --since %s --all-outboxes` at a quiet time", e.ID, since) + dismiss,
+			Remedy:   fmt.Sprintf("if the receiver needs the order, run `jetmesh webhooks resend %s --since %s --all-outboxes` at a quiet time", e.ID, since) + dismiss,
 			Facts:    map[string]any{"unorderedSince": e.UnorderedSince},
 		})
 	}

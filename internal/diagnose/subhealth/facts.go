@@ -4,7 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/marks"
@@ -113,7 +112,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			if since := f.surplusSince[sub.Name]; !sub.SurplusSince.IsZero() && (since.IsZero() || sub.SurplusSince.Before(since)) {
 				f.surplusSince[sub.Name] = sub.SurplusSince
 			}
-			if len(p.Hung)+len(p.Starved)+len(p.Busy)+len(p.FormerBusy) > 0 && silent <= roster.HungReportTTL {
+			if len(p.Hung)+len(p.Starved)+len(p.Busy) > 0 && silent <= roster.HungReportTTL {
 				f.troubled[sub.Name] = append(f.troubled[sub.Name], p)
 			}
 		}
@@ -125,7 +124,7 @@ func (f *Facts) WaitsForConnections(subscription string) bool {
 	return f.poolHolders[subscription] != ""
 }
 
-// PostponedInOrder returns the events that an ordered subscription has postponed. Processes before 0.7 report none.
+// PostponedInOrder returns the events that an ordered subscription has postponed.
 func (f *Facts) PostponedInOrder(subscription string) roster.Postponed {
 	return f.postponed[subscription]
 }
@@ -137,7 +136,7 @@ func (f *Facts) CountsPostponedAsRetrying(sub *mesh.SubscriptionState) bool {
 	if !runs && sub.Floor != nil {
 		hasDefaults = sub.Floor.Defaults != ""
 	}
-	return !hasDefaults && !compat.PostponedHealth.Old()
+	return !hasDefaults
 }
 
 // SetSubscribers takes facts from the state of topics, which may be nil. Set Now first.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
@@ -156,14 +155,14 @@ func (s *subject) hangingSlots() {
 	hanging := 0
 	for _, p := range s.troubled[s.sub.Name] {
 		info := p.Subscription(s.sub.Name)
-		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
+		for _, b := range p.Busy {
 			if b.Subscription != s.sub.Name {
 				continue
 			}
 			hanging += b.Hanging
-			slots, where := info.Concurrency, "in process "+p.Instance
+			var slots int
+			where := "in process " + p.Instance
 			switch {
-			case b.Stuck:
 			case info.Load != nil && b.Hanging >= max(info.Load.Slots, 1):
 				slots = b.Hanging
 			case b.Hanging > 0 && info.LimitConcurrency > 0 && hanging >= info.LimitConcurrency:
@@ -173,7 +172,7 @@ func (s *subject) hangingSlots() {
 				continue
 			}
 			// Without Defaults, the Timeout is long and so are many jobs.
-			if p.Defaults == "" && !compat.LongRuns.Old() && !s.othersOvertake(b) {
+			if p.Defaults == "" && !s.othersOvertake(b) {
 				continue
 			}
 			remedy := fmt.Sprintf("%s; to free a slot now, run `jetmesh events cancel %s` with `--retry` or `--skip`", slowRemedy, b.EventID)
@@ -195,7 +194,7 @@ func (s *subject) hangingSlots() {
 func (s *subject) othersOvertake(stuck roster.Busy) bool {
 	quickSlots := s.handlers[s.sub.Name]
 	for _, p := range s.troubled[s.sub.Name] {
-		if slices.ContainsFunc(slices.Concat(p.Busy, p.FormerBusy), func(b roster.Busy) bool { return b.Subscription == s.sub.Name }) {
+		if slices.ContainsFunc(p.Busy, func(b roster.Busy) bool { return b.Subscription == s.sub.Name }) {
 			quickSlots -= p.Subscription(s.sub.Name).Concurrency
 		}
 	}
@@ -218,7 +217,7 @@ func (f *Facts) LongRunBefore(subscription, eventID string, waited time.Duration
 
 func (f *Facts) describeRun(subscription string, counts func(roster.Busy) bool) string {
 	for _, p := range f.troubled[subscription] {
-		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
+		for _, b := range p.Busy {
 			if b.Subscription == subscription && b.EventID != "" && counts(b) {
 				return fmt.Sprintf("process %s has been handling event %s for %s", p.Instance, b.EventID, minutes(f.Now.Sub(b.Since)))
 			}

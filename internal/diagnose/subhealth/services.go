@@ -9,50 +9,45 @@ import (
 	"time"
 
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/obs/version"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
 // services is what the roster says about services.
 type services struct {
-	named   map[string]string // by subscription: the service of its latest process that has a name
-	guessed map[string]string // by subscription: a name for its processes from before 0.6
+	named   map[string]string // by subscription: the service of its latest running process
+	dead    map[string]string // by subscription: the service of its latest killed process
 	running map[string]bool   // by service: a process of it is alive
 }
 
 // servicesOf takes the processes in the order of their starts.
 func servicesOf(processes []roster.Process, now time.Time) services {
-	all := services{named: map[string]string{}, guessed: map[string]string{}, running: map[string]bool{}}
+	all := services{named: map[string]string{}, dead: map[string]string{}, running: map[string]bool{}}
 	for i := range processes {
 		p := &processes[i]
-		alive := now.Sub(p.SeenAt) <= roster.GoneAfter
-		name := p.Service
-		if name == "" && p.Program != "" {
-			name = version.ServiceOf(p.Program)
+		if p.Service == "" {
+			continue
 		}
-		if name != "" && alive {
-			all.running[name] = true
+		byName := all.dead
+		if now.Sub(p.SeenAt) <= roster.GoneAfter {
+			byName = all.named
+			all.running[p.Service] = true
 		}
 		for _, sub := range p.Subscriptions {
-			if p.Service != "" && alive {
-				all.named[sub.Name] = name
-			} else if name != "" {
-				all.guessed[sub.Name] = name
-			}
+			byName[sub.Name] = p.Service
 		}
 	}
 	return all
 }
 
-// ServiceOf returns the service that runs a subscription, or ran it last. It returns "" if that is unknown: only
-// processes from before 0.6 have run the subscription, and none is left.
+// ServiceOf returns the service that runs a subscription, or ran it last. It returns "" if neither a listed process nor
+// the checkpoint names one.
 func (f *Facts) ServiceOf(sub *mesh.SubscriptionState) string {
 	remembered := ""
 	if sub.Floor != nil {
 		remembered = sub.Floor.Service
 	}
-	return cmp.Or(f.services.named[sub.Name], remembered, f.services.guessed[sub.Name])
+	return cmp.Or(f.services.named[sub.Name], remembered, f.services.dead[sub.Name])
 }
 
 // A StoppedService has no process, and events wait for it. It is one problem, however many subscriptions it has.

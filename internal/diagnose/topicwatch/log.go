@@ -36,7 +36,7 @@ type Backlog struct {
 
 const maxCounted = 10_000
 
-// logReadableSQL is false on a schema without topics, and for a user without the grants.
+// logReadableSQL is false for a user without the grants.
 const logReadableSQL = `
 select bool_and(coalesce(has_table_privilege(to_regclass($1::text || '.' || name), 'select'), false))
 from unnest(array['topic_event', 'topic_scheduled', 'topic_subscriber']) name`
@@ -61,8 +61,8 @@ where oid = ($1::text || '.outbox')::regclass and privilege_type = 'DELETE' and 
 		('topic', 'select insert update'), ('topic_subscriber', 'select insert update')) t (name, needed), unnest(string_to_array(needed, ' ')) privilege
 	where not has_table_privilege(grantee, $1::text || '.' || name, privilege))`
 
-// ReadLog reads the state of the log. It is empty if the user may not read the log, or the schema has none. The
-// transaction should have enable_seqscan and enable_bitmapscan off.
+// ReadLog reads the state of the log. It is empty if the user may not read the log. The transaction should
+// have enable_seqscan and enable_bitmapscan off.
 func ReadLog(ctx context.Context, tx pgx.Tx, schema outbox.Schema) (Log, error) {
 	l, name := Log{schema: schema, readAt: time.Now()}, schema.SQL("{{schema}}")
 	var allowed bool

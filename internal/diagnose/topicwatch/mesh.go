@@ -184,7 +184,7 @@ func (s subscriber) stopped() Problem {
 		p.Reason = Exhausted
 		p.Stuck = true
 		p.Text = "copying has stopped in " + names + ": too many copies have failed or are postponed, or wait behind such a copy" + behind
-		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failed --consumer " + s.Consumer + "`"
+		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failing --subscriber " + s.Consumer + "`"
 	} else if names := stoppedIn(subscribers.StoppedFailing); names != "" {
 		p.Reason = Failing
 		p.Stuck = true
@@ -315,9 +315,9 @@ func (s subscriber) rebuilding() Problem {
 	case len(behind) > 0:
 		return Problem{
 			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, joinFirstFew(behind)),
-			Advice: "run a relay of 0.4 or newer there, then repeat `jetmesh topics rebuild`; keep the subscriber paused until it ends",
+			Advice: "run a relay there, then repeat `jetmesh topics rebuild`; keep the subscriber paused until it ends",
 		}
-	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // the command of release 0.3 sets no mark
+	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // a stored rebuild may have its pause and no mark
 		return Problem{
 			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("rebuild %d is ready in every outbox, and waits for a resume", s.Run),
 			Advice: fmt.Sprintf("empty its read model, then run `jetmesh subs resume %s`", cmp.Or(s.owner.Subscription, s.Consumer)),

@@ -42,8 +42,8 @@ func TestVersionsAreComparedAsNumbers(t *testing.T) {
 func TestUnreachableServerIsToldFromOneThatRefuses(t *testing.T) {
 	for err, want := range map[error]bool{
 		&jetstream.APIError{ErrorCode: codeNotAvailable}: true, &jetstream.APIError{ErrorCode: codeNotClustered}: false, &meshtype.UnansweredError{}: true,
-		jetstream.ErrNoStreamResponse: true,
-		context.DeadlineExceeded:      true, context.Canceled: false, errors.New("x"): false, &meshtype.TopologyError{}: false, &event.FieldError{}: false,
+		jetstream.ErrNoStreamResponse: true, jetstream.ErrStreamNotFound: false,
+		context.DeadlineExceeded: true, context.Canceled: false, errors.New("x"): false, &meshtype.TopologyError{}: false, &event.FieldError{}: false,
 	} {
 		if got := Unreachable(fmt.Errorf("wrapped: %w", err)); got != want {
 			t.Errorf("%v: %v", err, got)

@@ -309,10 +309,6 @@ func (d *delivery) passOver(ctx context.Context) bool {
 	return true
 }
 
-// returnedEventDelay is the retry delay in the outcome of an event that is returned to its outbox. Only a relay before
-// 0.3 applies it.
-const returnedEventDelay = 30 * time.Second
-
 // returnIfHeld returns the event to its outbox if HoldOnFailure does not allow it to run yet. It reports whether it
 // returned the event.
 func (d *delivery) returnIfHeld(ctx context.Context) bool {
@@ -321,9 +317,8 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 	}
 	o := d.outcome()
 	o.Code = wire.CodeHeld
-	o.Message = "the subscription sets HoldOnFailure, and this event waits for a relay of 0.3 or newer"
+	o.Message = "the subscription sets HoldOnFailure, and this event waits for its predecessor"
 	o.RetryCount = d.currentRecord().RetryCount
-	o.RetryIn = returnedEventDelay
 	o.Postponed = true
 	d.passedOver = true
 	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})

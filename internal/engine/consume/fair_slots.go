@@ -5,7 +5,6 @@ import (
 	"maps"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/invoke"
 )
 
@@ -196,7 +195,7 @@ func (s *slots) countShareLocked(d *delivery, sign int) {
 // countsAgainstTenant reports whether a call's result is a failure for rule 3. Only with Defaults, a postponement is one.
 func (r *runner) countsAgainstTenant(f *invoke.Failure) bool {
 	if isPostponed(f) {
-		return r.bus.Defaults.Release != "" || compat.PostponedSlots.Old()
+		return r.bus.Defaults.Release != ""
 	}
 	return f != nil
 }

@@ -75,9 +75,9 @@ func (s *slots) needsMoreRoomLocked() bool {
 	return isAlone || time.Since(s.surplus.helpedAt) < helpMemory
 }
 
-// resizeSurplusLocked adapts the room. It grows only by a step, because a relay before 0.7 does not stop sending, and keeps
-// as many messages in the stream as were pulled just before. After a quick pull up to the bound, those would block all
-// tenants for hours.
+// resizeSurplusLocked adapts the room. It grows only by a step, because a relay that has not noticed the slow tenant yet
+// keeps as many messages in the stream as were pulled just before. After a quick pull up to the bound, those would block
+// all tenants for hours.
 func (s *slots) resizeSurplusLocked(mayGrow bool) {
 	bound, bytes := s.r.sub.maxSurplus(), 0
 	for _, t := range s.waiting.turn {

@@ -22,7 +22,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 // announce keeps this process in the list of processes until ctx ends. The caller must end ctx only after the last
 // handler has returned, because commands that change a subscription wait only for listed processes.
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
-	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
+	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
 	p.Build = version.Build()
 	p.ReadsSharedPayloads = true
 	p.Defaults = pool.bus.Defaults.Release
@@ -45,7 +45,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	}
 	p.PartOf = pool.bus.PartOf
 	if p.PartOf != "" {
-		p.Program = "" // many programs may run a built-in subscription, and no release must take that for a clash
+		p.Program = "" // many programs may run a built-in subscription, and that is no clash
 	}
 	key := floors.Process.Key(event.KeyToken(pool.bus.Instance))
 	tick := time.NewTicker(hungCheckInterval)
@@ -144,7 +144,7 @@ func (s *Subscription) types() []string {
 }
 
 // warnOfClashes logs a warning if another process runs one of this process's subscriptions with a different program or
-// a different MaxRetries.
+// a different MaxAttempts.
 func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 	processes, err := pool.registry.Processes(ctx)
 	if err != nil {

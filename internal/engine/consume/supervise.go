@@ -96,8 +96,8 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return info, nil
 	}
 	next := checkpoint
-	next.Service = cmp.Or(next.Service, r.bus.Service) // a release before 0.6 drops it
-	next.Defaults = r.bus.Defaults.Release             // and one before 0.8 this
+	next.Service = cmp.Or(next.Service, r.bus.Service)
+	next.Defaults = r.bus.Defaults.Release
 	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
 	if moved {
 		registry.SetPosition(&next, d, stream.CachedInfo())

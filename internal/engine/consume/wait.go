@@ -41,8 +41,7 @@ func (d *delivery) recordWait(handlers context.Context, f *invoke.Failure) {
 	}
 }
 
-// waitReportInterval is how often an unchanged wait is reported again. A report may be lost, find its row locked, or go
-// to a relay before 0.8.
+// waitReportInterval is how often an unchanged wait is reported again. A report may be lost, or find its row locked.
 const waitReportInterval = time.Minute
 
 // A reportedWait is the last report on an ordered message.

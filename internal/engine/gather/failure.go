@@ -71,7 +71,7 @@ func (b *batch) checkNotes(err error) error {
 	for _, s := range b.called {
 		if s.failure != nil && committed[s.note.xid] {
 			s.failure = event.Permanent(fmt.Errorf("the event was failed after its transaction had committed the note of FirstDelivery, so a replay would "+
-				"skip it: call Fail before the commit, and repeat the event with `jetmesh subs refill --forget-notes`: %v", s.failure))
+				"skip it: call Fail before the commit, and repeat the event with `jetmesh subs resend --forget-notes`: %v", s.failure))
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func (c Cause) Lasting() string { return cmp.Or(c.Action, c.ID) }
 // memberPrefix starts the tracestate member of a cause. It is stored in rows, and other languages write it.
 const memberPrefix = "jetmesh="
 
-// actionMark begins the value of a second such member, which has the cause's Action. Releases before 0.8 drop it.
+// actionMark begins the value of a second such member, which has the cause's Action.
 const actionMark = "~"
 
 // handlerContext takes one allocation for each delivery, where context.WithValue takes two.

@@ -2,7 +2,6 @@
 // of its transaction.
 //
 // A [Cause] travels in a handler's context. An event that is written with that context stores it as the member
-// "jetmesh" of its W3C tracestate. That field needs no migration, and relays before 0.3 keep it when they schedule, copy
-// or replace an event, without showing it to handlers as a header. Messages and spans leave the member out, so that no
-// handler passes its event's cause on as its own. The message of an event with a key names the cause in a header instead.
+// "jetmesh" of its W3C tracestate. Messages and spans leave the member out, so that no handler passes its event's cause
+// on as its own. The message of an event with a key names the cause in a header instead.
 package lineage

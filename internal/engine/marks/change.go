@@ -17,9 +17,6 @@ import (
 // checkedWithin is how long a running process takes at most to look for its notes on a new server.
 const checkedWithin = 45 * time.Second
 
-// olderProcess stands for a process of 0.7, which does not look for its notes.
-const olderProcess = "0.7"
-
 const runSeparator = "#"
 
 // NewProcess returns a [Keeper.Process]. A process that is started again may have the same instance, but not its memory.
@@ -94,9 +91,6 @@ func (k *Keeper) describeChange(ctx context.Context, c *comparison, now time.Tim
 		if !covered {
 			change.Unchecked = append(change.Unchecked, process)
 		}
-	}
-	if c.copy.Server == "" {
-		change.Unchecked = append(change.Unchecked, olderProcess)
 	}
 	return change, nil
 }

@@ -29,7 +29,7 @@ type NoteKey struct {
 type Note struct {
 	EventID string
 	Age     float64        // in seconds
-	Digest  *action.Digest // nil without a key, and before 0.8
+	Digest  *action.Digest // nil without a key, and in notes that have no checksums
 }
 
 const notesPerRead = 5000

@@ -62,7 +62,7 @@ type Loss struct {
 
 	ApprovedAt time.Time `json:"approvedAt,omitzero"`
 	EndedAt    time.Time `json:"endedAt,omitzero"`
-	Accepted   bool      `json:"accepted,omitempty"` // set by 0.6; later releases remove the loss
+	Accepted   bool      `json:"accepted,omitempty"` // only read: accepting a loss removes it
 }
 
 // A Part is one outbox's share of a loss.
@@ -72,7 +72,7 @@ type Part struct {
 	Refilled  bool `json:"refilled,omitempty"`
 	Asked     bool `json:"asked,omitempty"` // its relay is to reopen the rows
 
-	RowsRead int       `json:"rowsRead,omitempty"` // while its relay searches; 0.6 neither sets nor keeps it
+	RowsRead int       `json:"rowsRead,omitempty"` // while its relay searches
 	Reopened *Reopened `json:"reopened,omitempty"`
 }
 

@@ -54,7 +54,7 @@ type mark struct {
 	Readers  map[string]*reader `json:"readers,omitempty"`
 	Doubt    *Period            `json:"doubt,omitempty"`
 
-	// A process of 0.7 drops these two when it raises the mark.
+	// A stored mark may lack these two.
 	Server    string               `json:"server,omitempty"`
 	Processes map[string]time.Time `json:"processes,omitempty"` // those that may have unmarked work, with their last raise
 }

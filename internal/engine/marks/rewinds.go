@@ -21,8 +21,7 @@ const (
 	maxLag = 7 * 24 * time.Hour
 )
 
-// Rewinds is the one document about the databases of a mesh that may lack commits. It is apart from [Losses], which
-// programs of 0.7 rewrite.
+// Rewinds is the one document about the databases of a mesh that may lack commits.
 type Rewinds struct {
 	Outboxes map[string]*Rewind `json:"outboxes,omitempty"` // by source id
 	Changes  map[string]*Change `json:"changes,omitempty"`  // the latest of each database, by its mark's id

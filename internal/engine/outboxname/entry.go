@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// EntryKey, followed by a source id, is the key of an [Entry]. Servers of release 0.2 read outbox.*, which does not match it.
+// EntryKey, followed by a source id, is the key of an [Entry].
 const EntryKey = "outbox.entry."
 
 // RegistrationKey, followed by a source id, is the key of the document that an outbox's admin servers renew once a minute.
@@ -38,7 +38,7 @@ type Entry struct {
 	Denied     bool      `json:"denied,omitempty"` // the server's NATS user may not answer other servers
 	Since      time.Time `json:"since"`            // when the outbox first claimed its name
 	At         time.Time `json:"at"`
-	// HiddenFields is nil if the server's release does not announce them, and empty if it hides none.
+	// HiddenFields is nil in an entry that was stored without them, and empty if the server hides none.
 	HiddenFields []string `json:"hiddenFields,omitzero"`
 }
 

@@ -11,7 +11,7 @@ func TestOutboxesGetUniqueNames(t *testing.T) {
 	for name, e := range map[string]Entry{
 		"app":           {Source: "id-000002", Database: "app.mesh", Since: time.Unix(1, 0)},
 		"app-000001":    {Source: "id-000001", Database: "app.mesh", Since: time.Unix(2, 0)},
-		"app-000000":    {Source: "id-000000", Database: "app.mesh"}, // of release 0.2
+		"app-000000":    {Source: "id-000000", Database: "app.mesh"}, // without a name
 		"app.jobs":      {Source: "id-000003", Database: "app.jobs", Since: time.Unix(3, 0)},
 		"shop":          {Source: "id-000004", Database: "postgres.mesh", Name: "shop", Since: time.Unix(9, 0)},
 		"shop.mesh":     {Source: "id-000005", Database: "shop.mesh", Since: time.Unix(1, 0)},

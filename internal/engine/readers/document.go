@@ -29,7 +29,6 @@ type Version struct {
 	Hash      string    `json:"hash"`
 	StartedAt time.Time `json:"startedAt"` // when it last replaced another version; a restart does not change it
 	// EndedAt is when a process of this version last stopped. It is zero if another process has run the version since.
-	// Release 0.3 does not set it.
 	EndedAt time.Time `json:"endedAt,omitzero"`
 	NoRoom  bool      `json:"noRoom,omitempty"` // Readers and Writers were left out for lack of room
 	Readers []Reader  `json:"readers,omitempty"`
@@ -111,7 +110,7 @@ func (d *Document) ActiveVersions(running []string, now time.Time) (versions []V
 	return versions
 }
 
-// Running returns, by subscription, the hash of each process's version. It is "" for release 0.2, which stores no shapes.
+// Running returns, by subscription, the hash of each process's version.
 func Running(processes []roster.Process) map[string][]string {
 	running := map[string][]string{}
 	for _, p := range processes {

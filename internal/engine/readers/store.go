@@ -110,8 +110,8 @@ func Rename(ctx context.Context, bucket *kv.Bucket, from, to string) error {
 	return bucket.Delete(ctx, floors.Readers.Key(from))
 }
 
-// Tidy deletes the versions that are no longer active. It also deletes the documents of removed subscriptions, which
-// releases before 0.3 leave behind.
+// Tidy deletes the versions that are no longer active. It also deletes the documents that removed subscriptions have
+// left behind.
 func Tidy(ctx context.Context, bucket *kv.Bucket, exists func(subscription string) bool, now time.Time) error {
 	all, err := All(ctx, bucket)
 	if err != nil || len(all) == 0 {

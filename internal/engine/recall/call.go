@@ -61,7 +61,6 @@ func (c call) open(now time.Time) bool {
 
 var (
 	errUnanswered = errors.New("a process of the subscriber does not answer")
-	errOlder      = errors.New("a process of the subscriber is from before 0.3")
 	errNotYet     = errors.New("another process has opened a call")
 )
 
@@ -81,7 +80,7 @@ func (m *Member) repair(ctx context.Context) {
 		if lost != nil {
 			err = m.recall(ctx, lost)
 		}
-		if err == nil || errors.Is(err, errOlder) || denied(err) || errors.Is(err, jetstream.ErrConsumerNotFound) {
+		if err == nil || denied(err) || errors.Is(err, jetstream.ErrConsumerNotFound) {
 			break
 		}
 		if errors.Is(err, errUnanswered) {
@@ -145,12 +144,9 @@ func (m *Member) recall(ctx context.Context, lost *loss) error {
 	}
 	listing, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	processes, err := m.board.processes(listing, m.Subscription, lost.noticed.Add(-pollInterval))
-	if err != nil {
+	// Without the roster a call cannot succeed, and would only delay the subscription's retries.
+	if _, err := m.board.processes(listing, m.Subscription, lost.noticed.Add(-pollInterval)); err != nil {
 		return err
-	}
-	if slices.ContainsFunc(processes, func(p roster.Process) bool { return !p.CanRecall }) {
-		return errOlder
 	}
 	if m.board.registry.Checkpoints.HalfFull(listing) {
 		return fmt.Errorf("%w: the checkpoint bucket is half full, so the roster may lack processes", errUnanswered)

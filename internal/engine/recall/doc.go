@@ -23,7 +23,7 @@
 // So no nak meets a running event: a message was either held at the answer, or has been withheld since. The caller
 // sends naks for callTime at most, and a process withholds for much longer unless it sees the call closed.
 //
-// If a process does not answer, because it is dead, cut off or from before 0.3, the caller naks nothing and AckWait
+// If a process does not answer, because it is dead or cut off, the caller naks nothing and AckWait
 // applies. A message that waits for a retry is recalled too; its failure record sends it back for the rest of its delay.
 //
 // An ordered subscription needs no call, because only the holder of its lease has messages. It uses [Naks] directly.

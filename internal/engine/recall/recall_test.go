@@ -135,7 +135,7 @@ func lostAckIsRepeated(e *env) {
 
 func nothingIsRecalledWhileAProcessIsSilent(e *env) {
 	e.process()
-	silent := roster.Process{Instance: "silent", SeenAt: time.Now().Add(time.Hour), CanRecall: true, Subscriptions: []roster.SubscriptionInfo{{Name: e.name}}}
+	silent := roster.Process{Instance: "silent", SeenAt: time.Now().Add(time.Hour), Subscriptions: []roster.SubscriptionInfo{{Name: e.name}}}
 	meshtest.Await(e.t, "the process to be listed", func() bool { return e.floors.Set(e.Context(), floors.Process.Key("silent"), silent) == nil })
 	held := e.lose()
 	if recalled := e.call(); recalled || e.startsOf(held) > 0 {

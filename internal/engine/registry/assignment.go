@@ -19,8 +19,7 @@ import (
 )
 
 // An Assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their
-// code says. It has its own key in the bucket of checkpoints, because programs of release 0.1 drop the fields of a checkpoint
-// that they do not know.
+// code says. It has its own key in the bucket of checkpoints.
 type Assignment struct {
 	ID      string                   `json:"id"`                // changes with each write of the assignment
 	Command string                   `json:"command,omitempty"` // the command in progress; while it is set, processes fetch no events
@@ -39,7 +38,7 @@ func (reg *Registry) Assignment(ctx context.Context, subscription string) (a Ass
 }
 
 // NoticeID is the pseudo event id under which an assignment change is announced among the open decisions. Every process
-// already watches those, so it learns of the change at once and needs no extra permission. Release 0.1 ignores it.
+// already watches those, so it learns of the change at once and needs no extra permission.
 const NoticeID = "assignment"
 
 // assign changes a subscription's assignment and tells its processes.

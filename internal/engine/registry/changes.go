@@ -225,7 +225,7 @@ func (reg *Registry) resume(ctx context.Context, j *changeJournal) error {
 }
 
 // awaitStopped waits until no process is working on a halted subscription, and returns its durable's state. With
-// idleSuffices it also accepts processes that still pull but hold no message, as those of release 0.1 do.
+// idleSuffices it also accepts processes that still pull but hold no message.
 func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
 	const idlePollsNeeded = 5 // one poll could fall between two pull requests
 	idlePolls, unacked := 0, 0
@@ -257,7 +257,7 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 			return nil, refuseChange("after %s subscriber %s still runs in %s: nothing was changed; wait longer, or stop these processes",
 				wait, d.Subscription, bounds.Clip(strings.Join(busy, ", "), 500))
 		case late && info.NumWaiting > 0:
-			return nil, refuseChange("a process with jetmesh 0.1 runs subscriber %s: nothing was changed; upgrade or stop it, then try again", d.Subscription)
+			return nil, refuseChange("an unlisted process still pulls for subscriber %s: nothing was changed; stop it, then try again", d.Subscription)
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
 			return nil, err

@@ -93,7 +93,7 @@ func secondOwnerError(consumer, owner, second string) error {
 	return &claimedError{fmt.Sprintf(`mesh: consumer %[1]s is claimed by subscription %[2]s, so %[3]s cannot own it:
   - for a further process of the same service, name the subscription %[2]s;
   - if both services want the events, write them for a second consumer too, or listen with mesh.Tap;
-  - for a rename, split or merge, run `+"`jetmesh subs move %[2]s %[3]s --consumers %[1]s`", consumer, owner, second)}
+  - for a rename, split or merge, run `+"`jetmesh subs move %[2]s %[3]s --subscribers %[1]s`", consumer, owner, second)}
 }
 
 // Standing returns a function that reports whether a subscription has been neither removed nor renamed. One that has

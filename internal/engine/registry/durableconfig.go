@@ -64,12 +64,12 @@ func CompareDurable(want, got jetstream.ConsumerConfig) error {
 		had := strings.Split(got.Metadata[metaConsumers], ",")
 		if slices.Contains(except(strings.Split(consumers, ","), had), name) { // a subscription is named after its consumer by default
 			return fmt.Errorf("%w; if the subscription was renamed, keep consumer %s in its routes and set Subscription.Name to %q, "+
-				"because a subscriber with a new name can get handled events again. Only to add a new consumer, run `jetmesh subs filter %[3]s --consumers %[4]s`",
+				"because a subscriber with a new name can get handled events again. Only to add a new consumer, run `jetmesh subs filter %[3]s --subscribers %[4]s`",
 				err, strings.Join(had, ", "), name, consumers)
 		}
-		err = fmt.Errorf("%w; to change its consumers run `jetmesh subs filter %s --consumers %s`", err, name, consumers)
+		err = fmt.Errorf("%w; to change its consumers run `jetmesh subs filter %s --subscribers %s`", err, name, consumers)
 		if want.Metadata[metaKind] == meshtype.KindOwner {
-			err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --consumers CONSUMER`", err, name)
+			err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --subscribers CONSUMER`", err, name)
 		}
 	}
 	return err

@@ -183,7 +183,7 @@ const MetaOrdered = "mesh.ordered"
 // metaHold marks the durable of a subscription with HoldOnFailure.
 const metaHold = "mesh.hold"
 
-// Holds reports whether a durable has HoldOnFailure. Release 0.2 leaves the mark behind when it turns order off.
+// Holds reports whether a durable has HoldOnFailure. An unordered durable may still have the mark.
 func Holds(cfg jetstream.ConsumerConfig) bool {
 	return cfg.Metadata[metaHold] == "true" && cfg.Metadata[MetaOrdered] == "true"
 }

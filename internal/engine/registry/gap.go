@@ -149,7 +149,7 @@ func (reg *Registry) predictGap(ctx context.Context, stream jetstream.Stream, d 
 // LogGap logs that a tap has missed events.
 func LogGap(b *bus.Bus, subscription string, g meshtype.Gap) {
 	b.Log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
-		Msg("events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`")
+		Msg("events were removed from the stream before the tap had handled them: resend them from the outbox with `jetmesh subs resend`")
 }
 
 // RemovedMessages counts the messages that the stream has lost.

@@ -25,7 +25,7 @@ import (
 func moveCommand(mv meshtype.Move) string {
 	command := "jetmesh subs move " + mv.From + " " + mv.To
 	if len(mv.Consumers) > 0 {
-		command += " --consumers " + strings.Join(mv.Consumers, ",")
+		command += " --subscribers " + strings.Join(mv.Consumers, ",")
 	}
 	return command
 }

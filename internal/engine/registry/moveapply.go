@@ -17,7 +17,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// relayNoticeDelay is how long the durables of a move stay deleted. Relays of every release count the stream's
+// relayNoticeDelay is how long the durables of a move stay deleted. Relays count the stream's
 // consumers each second, and list them when the number differs. A relay that missed the move would publish replays to
 // the former owner for up to a minute.
 const relayNoticeDelay = 2500 * time.Millisecond
@@ -36,13 +36,12 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	if err := reg.Checkpoints.Claim(ctx, meshtype.KindOwner, to, nil); err != nil {
 		return err
 	}
-	// A process of release 0.1 that has the new name starts as soon as it has the claims. Without a paused checkpoint
-	// it would handle the whole stream again.
+	// The checkpoint comes before the claims. Without it, a durable of the new name would deliver the whole stream again.
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *meshtype.Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
 	if err != nil {
 		return err
 	}
-	// Claims before durables: they keep processes of release 0.1 from making the former durable again.
+	// Claims before durables: they keep a starting process from making the former durable again.
 	if err := reg.Checkpoints.transfer(ctx, p.Consumers, to); err != nil {
 		return err
 	}
@@ -92,7 +91,7 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 		checkpoint.PausedUntil = time.Time{}
 	}
 	durable := reg.bus.Names.OwnerDurable(name)
-	for try := 1; ; try++ { // a process of release 0.1 may make the durable meanwhile, with the consumers of its code
+	for try := 1; ; try++ { // a starting process may make the durable meanwhile, with the consumers of its code
 		if err := reg.DeleteDurable(ctx, durable); err != nil {
 			return err
 		}

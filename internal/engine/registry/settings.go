@@ -94,16 +94,12 @@ func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered
 			setting.Name("set HoldOnFailure to false", "add --hold-on-failure=false"))
 	case hold && !ordered:
 		return check.Errorf("holdOnFailure", "needs order, and subscriber %s is unordered: %s", name, setting.Name("set Ordered", "add --ordered"))
-	case hold == d.HoldOnFailure:
+	case hold || !d.HoldOnFailure:
 		return nil
 	}
 	processes, err := reg.Processes(ctx)
 	for _, p := range processes {
-		switch s := p.Subscription(d.Subscription); {
-		case s != nil && hold && !p.CanHold:
-			return refuseChange("process %s runs subscriber %s with a jetmesh from before 0.3, which cannot hold events: upgrade or stop it first (a killed process counts for %s)",
-				p.Instance, d.Subscription, roster.StaleAfter)
-		case s != nil && !hold && s.HoldOnFailure:
+		if s := p.Subscription(d.Subscription); s != nil && s.HoldOnFailure {
 			return refuseChange("the code of process %s sets HoldOnFailure for subscriber %s: deploy it without HoldOnFailure first (a killed process counts for %s)",
 				p.Instance, d.Subscription, roster.StaleAfter)
 		}

@@ -61,8 +61,8 @@ type Connection interface {
 }
 
 // InboxHeader is a header of outcome messages. It names the inbox in which the handlers recorded their successes: the
-// schema, "@", and the database's identity, which is empty if the handler's process does not know it. Handlers before 0.3 do
-// not send this header.
+// schema, "@", and the database's identity, which is empty if the handler's process does not know it. A stored message
+// may lack this header.
 const InboxHeader = "Mesh-Inbox"
 
 // The engine knows this much of flows.
@@ -72,7 +72,7 @@ const (
 	FlowTimerType      = "flow.timer"
 )
 
-// NoInbox is the value of [InboxHeader] for handlers that use neither outbox.Once nor outbox.FirstDelivery.
+// NoInbox is the value of [InboxHeader] for handlers that are not transactional.
 const NoInbox = "none"
 
 // ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.

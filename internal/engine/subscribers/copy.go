@@ -31,9 +31,8 @@ const (
 const MaxRun = 10_000
 
 // RunOf returns the run to which a subscriber's copy belongs. For an edited event it returns the run of the original
-// copy. It finds the run by recomputing the copy's id as the SQL function topic_copy_id does, which works for the
-// copies of every release. isCopy is false for an event that was written directly to a consumer, even if the event has
-// a copy's headers.
+// copy. It finds the run by recomputing the copy's id as the SQL function topic_copy_id does. isCopy is false
+// for an event that was written directly to a consumer, even if the event has a copy's headers.
 func RunOf(e *event.Event) (run int, isCopy bool) {
 	published, err := uuid.Parse(e.Headers[IDHeader])
 	if err != nil {

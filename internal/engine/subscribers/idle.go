@@ -27,7 +27,7 @@ func (s Store) Idle(ctx context.Context) (idle map[string]Idle, err error) {
 }
 
 // SampleIdle updates the list of idle subscribers from a listing of all durables. It relies on durables because they
-// show the activity of processes of every release, and of webhook owners too. It writes only if the list has changed.
+// show the activity of unlisted processes and of webhook owners too. It writes only if the list has changed.
 func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now time.Time) error {
 	index, _, err := s.Index(ctx)
 	if err != nil || len(index.Consumers) == 0 {

@@ -9,8 +9,8 @@ import (
 // A Keep is a retention that a subscriber's code has declared for one event type. In a merge, the later declaration wins.
 //
 // The latest declaration is stored under the event type, where the next process to start may replace it. So each is
-// also stored under the type, a space and the duration. Release 0.4 merges and restores those entries, but never
-// replaces them. An outbox keeps the events for the longest of them, until an operator sets its retention.
+// also stored under the type, a space and the duration. An outbox keeps the events for the longest of them, until an
+// operator sets its retention.
 type Keep struct {
 	For time.Duration `json:"for"` // 0 if the code no longer declares a retention
 	At  time.Time     `json:"at"`
@@ -29,7 +29,7 @@ func (m *Marks) Declare(eventType string, retention time.Duration, now time.Time
 	return m.mergeKeeps(map[string]Keep{eventType: {retention, now.UTC()}})
 }
 
-// RememberKeeps adds the second entries that the declarations of release 0.4 lack, and reports whether m changed.
+// RememberKeeps adds the second entries that stored declarations may lack, and reports whether m changed.
 func (m *Marks) RememberKeeps() bool { return m.mergeKeeps(m.Keep) }
 
 // HasDeclared reports whether the subscriber's code has ever declared this retention for a type, to the second.

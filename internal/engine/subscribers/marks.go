@@ -8,8 +8,7 @@ import (
 )
 
 // Marks holds a subscriber's state other than its topics. Each value only ever increases, so Marks can be merged in any
-// order. Release 0.3 drops the marks when it changes a subscriber, and the relays then write them back. Marks are
-// stored in NATS, so their JSON must stay compatible.
+// order. Marks are stored in NATS, so their JSON must stay compatible.
 type Marks struct {
 	// Paused is the latest run that began by pausing the subscription, and PausedAt is the time of that pause. Resumed
 	// is the latest run for which an operator has resumed the subscription.
@@ -22,14 +21,13 @@ type Marks struct {
 	Lost    int `json:"lost,omitempty"`
 	// EditedAt is when an operator last edited one of the subscriber's copies.
 	EditedAt time.Time `json:"editedAt,omitzero"`
-	// SkippedAt is when an operator last skipped one of the copies, or marked it as done. Release 0.4 drops it.
+	// SkippedAt is when an operator last skipped one of the copies, or marked it as done.
 	SkippedAt time.Time `json:"skippedAt,omitzero"`
-	// Retired is the first run that lacks the events of the outbox that was last retired. Release 0.4 drops it.
+	// Retired is the first run that lacks the events of the outbox that was last retired.
 	Retired int `json:"retired,omitempty"`
-	// Wrote is one more than the latest run in which a transactional handler wrote or published an event. Release 0.4
-	// drops it.
+	// Wrote is one more than the latest run in which a transactional handler wrote or published an event.
 	Wrote int `json:"wrote,omitempty"`
-	// Misordered is the latest type whose history came out of order. Release 0.5 drops it.
+	// Misordered is the latest type whose history came out of order.
 	Misordered Misordered `json:"misordered,omitzero"`
 	// Keep holds the retentions that the subscriber's code has declared; see [Keep] for the keys. Do not modify the
 	// map: replace it with a changed copy.

@@ -22,7 +22,6 @@ type Report struct {
 	// Consumers lists only subscribers that are behind, are stopped, or have been rebuilt.
 	Consumers map[string]Progress `json:"consumers,omitempty"`
 
-	// Relays before 0.5 leave these out.
 	Head             int64         `json:"head,omitempty"`             // the highest position in the log
 	DefaultRetention time.Duration `json:"defaultRetention,omitempty"` // of types without a retention of their own
 

@@ -25,7 +25,6 @@ type Reset struct {
 	// command then starts a new reset.
 	Told bool `json:"told,omitempty"`
 
-	// Release 0.4 drops these fields.
 	Unforced   bool      `json:"unforced,omitempty"`   // the reset also waits for the end of a deploy
 	FailedAt   time.Time `json:"failedAt,omitzero"`    // of Error
 	Blocked    bool      `json:"blocked,omitempty"`    // Error only says that another transaction uses the read model
@@ -35,7 +34,7 @@ type Reset struct {
 // AskedAt returns when the request was made, unless it was cancelled.
 func (r Reset) AskedAt() time.Time { return r.Until.Add(-ResetLifetime) }
 
-// Cancel ends the request. It does so by its expiry, which processes of 0.4 respect too.
+// Cancel ends the request by its expiry.
 func (r *Reset) Cancel(now time.Time) {
 	r.Until = now.Add(-clockskew.Topics).UTC()
 	r.Told = true

@@ -20,9 +20,8 @@ import (
 
 const maxRequests = 32 // limit on the concurrent NATS requests of one Store call
 
-// An envelope wraps each stored document so that programs before 0.3 ignore it. Those programs decode every key of one
-// token as a checkpoint, and cannot list or pause subscriptions if decoding fails. An envelope decodes as the
-// checkpoint of a renamed subscription, which they skip.
+// An envelope wraps each stored document. Its key has one token, as a checkpoint's does, and it decodes as the checkpoint
+// of a renamed subscription, which readers of checkpoints skip.
 type envelope[T any] struct {
 	Subscription string `json:"subscription"`
 	RenamedTo    string `json:"renamedTo"`

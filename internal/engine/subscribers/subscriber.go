@@ -20,7 +20,7 @@ type Subscriber struct {
 	// them.
 	Survey Survey `json:"survey,omitzero"`
 	Reset  Reset  `json:"reset,omitzero"`
-	// CopyRequests are such requests too, by the id of their outbox. Release 0.5 drops them.
+	// CopyRequests are such requests too, by the id of their outbox.
 	CopyRequests map[string]CopyRequest `json:"copyRequests,omitempty"`
 }
 

@@ -29,8 +29,7 @@ const (
 // Routes maps each consumer to its event types.
 type Routes map[string][]string
 
-// Types is the stored document of one tap. It is separate from the checkpoint, because programs before 0.3 drop unknown
-// fields when they rewrite a checkpoint.
+// Types is the stored document of one tap.
 type Types struct {
 	Handled Routes `json:"handled"` // types that any process has ever had a handler for
 	Passed  []Span `json:"passed,omitempty"`
@@ -107,8 +106,8 @@ func (t *Types) learn(consumer, eventType string, end time.Time) {
 	t.Handled[consumer] = append(t.Handled[consumer], eventType)
 }
 
-// LearnFrom records the routes in the running processes' roster entries. Processes of release 0.2 list their routes nowhere
-// else.
+// LearnFrom records the routes in the running processes' roster entries. A full bucket may have kept them out of the
+// document.
 func (t *Types) LearnFrom(processes []roster.Process, tap string) (changed bool) {
 	for _, p := range processes {
 		if s := p.Subscription(tap); s != nil {

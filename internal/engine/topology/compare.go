@@ -16,7 +16,7 @@ func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 	case m.bus.Names.AuditStream():
 		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compare MaxAge only if the wanted configuration sets it
 	case "KV_" + m.bus.Names.FloorsBucket():
-		want.MaxBytes = 0 // release 0.1 made this stream without a size limit
+		want.MaxBytes = 0 // an existing bucket may have no size limit
 	}
 	if want.Name != m.bus.Names.EventsStream() {
 		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow only a shorter dedupe window

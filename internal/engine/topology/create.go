@@ -98,8 +98,8 @@ func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
 	return nil
 }
 
-// The mesh requests its defaults first, because release 0.1 compares them exactly, and lowers them only if the
-// server refuses. A server reveals its own limits only at the end of that error's text.
+// The mesh requests its defaults first, and lowers them only if the server refuses. A server reveals its own limits only
+// at the end of that error's text.
 
 // Codes by which the server refuses a stream or a consumer.
 const (

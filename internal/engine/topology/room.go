@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh/meshtype"
 )
@@ -85,7 +86,8 @@ func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
 		needed += cfg.MaxBytes
 	}
 	if limits.MaxStreams > 0 && tier.Streams+streams > limits.MaxStreams {
-		return fmt.Errorf("mesh: %s allows %d streams and has %d, and the mesh needs %d more: have max_streams raised", of, limits.MaxStreams, tier.Streams, streams)
+		return fmt.Errorf("mesh: %s allows %s and has %d, and the mesh needs %d more: have max_streams raised",
+			of, quantity.Of(limits.MaxStreams, "stream"), tier.Streams, streams)
 	}
 	if free := max(limits.MaxStore-int64(tier.ReservedStore), 0) / copies; limits.MaxStore > 0 && needed > free {
 		remedy := "have its storage limit raised"

@@ -31,8 +31,8 @@ const maxWebhooksBytes, maxEndpointBytes = 64 << 20, 64 << 10
 // The latest request results of each endpoint are kept for operators.
 const maxAttemptsBytes, maxAttemptsPerEndpoint = 128 << 20, 1000
 
-// requiredStreams returns the streams of release 0.1. That release looks up each of them at startup and refuses
-// any difference, so only their sizes may change and the list is fixed. A new stream must be optional, like those of
+// requiredStreams returns the streams that every mesh has. Processes refuse a stream that is missing or differs in more
+// than its size, so a change here needs a conversion of existing meshes. For optional streams, see
 // [Manager.ApplyWebhookStreams].
 func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {

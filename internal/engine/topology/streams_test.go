@@ -12,8 +12,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Programs of release 0.1 look up these streams at their start, and refuse one that is missing or differs. A later release
-// declares its streams in laterStreams.
+// Existing meshes have these streams, and a process refuses one that is missing or differs.
 func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 	file, err := os.Open("testdata/first-release-streams.jsonl")
 	if err != nil {
@@ -34,6 +33,6 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		got[i].Description = "" // for people
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("(-release 0.1 +now)\n%s", diff)
+		t.Errorf("(-stored +now)\n%s", diff)
 	}
 }

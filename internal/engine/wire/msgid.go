@@ -9,7 +9,7 @@ import (
 )
 
 // A stream drops a message whose id it has seen within the dedupe window. So a repeat after a crash must get the same id,
-// and a message that must arrive again needs a new one. Releases that run side by side must agree on every format here.
+// and a message that must arrive again needs a new one. Streams store these ids, so every format here must stay.
 //
 // An event's first message has the id [event.Event.MsgID].
 

@@ -7,7 +7,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// If an id changes, two releases that run side by side no longer drop each other's repeats.
+// If an id changes, a stream no longer drops the repeat of a message that it has stored.
 func TestMessageIDsStayAsReleased(t *testing.T) {
 	plain := &event.Event{ID: "e1", Consumer: "shop", Type: "order.placed"}
 	keyed := &event.Event{ID: "e1", Consumer: "shop", Type: "order.placed", IdempotencyKey: "order-7"}

@@ -32,11 +32,9 @@ type Outcome struct {
 	// the message: see [WaitReport].
 	Wait eventstate.Wait `json:"wait,omitempty"`
 
-	// Working marks a progress report from a handler that is still running. A relay of release 0.1 reads the report as a
-	// postponed attempt 0, which changes nothing.
+	// Working marks a progress report from a handler that is still running.
 	Working *sibling.WorkingOn `json:"working,omitempty"`
-	// Command reports the state of the compensation command created from the event: "made", "open" or "ended". Like
-	// Working, it has no effect on a relay of release 0.1.
+	// Command reports the state of the compensation command created from the event: "made", "open" or "ended".
 	Command string `json:"command,omitempty"`
 	// CommandExpires is set if the command was skipped. It can be replayed until then.
 	CommandExpires time.Time `json:"expires,omitzero"`
@@ -52,9 +50,9 @@ type Outcome struct {
 	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
 }
 
-// WaitReport returns the outcome which says that an event waits in its process, for the given attempt. To a relay before
-// 0.8 it is a report that attempt 0 is running, which changes no row. As a postponement, it would make that relay send the
-// event again, behind the later events of its aggregate.
+// WaitReport returns the outcome which says that an event waits in its process, for the given attempt. It has the form of
+// a progress report: a plain postponement would make the relay send the event again, behind the later events of its
+// aggregate.
 func WaitReport(id string, generation, attempt int, kind eventstate.Wait) Outcome {
 	return Outcome{EventID: id, Postponed: true, Wait: kind, Working: &sibling.WorkingOn{Generation: generation, WaitsFor: attempt}}
 }

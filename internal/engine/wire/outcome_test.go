@@ -126,3 +126,10 @@ func TestEmptyColumnsOfOutcomesCountAsAbsent(t *testing.T) {
 		t.Errorf("%+v, %v", b, err)
 	}
 }
+
+func TestBatchOfOnlyFailuresIsRead(t *testing.T) {
+	b, err := ParseOutcomes([]byte(`{"instance":"p1","failed":[{"id":"e1","att":1,"code":"timeout"}]}`))
+	if err != nil || b.Instance != "p1" || len(b.Outcomes) != 1 {
+		t.Errorf("%+v, %v", b, err)
+	}
+}

@@ -56,11 +56,11 @@ type Reader struct {
 	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
 	Late          bool   `json:"lateMayRead,omitempty"`    // with Ignores: but a flow's Late may decode it as Shape
 	ContentType   string `json:"contentType,omitempty"`    // set if a codec reads only this content type
-	From          string `json:"from,omitempty"`           // a From constant; empty in files of release 0.3
-	Reset         bool   `json:"reset,omitempty"`          // its consumer has OnReset; not in files of release 0.4, nor in the hash
+	From          string `json:"from,omitempty"`           // a From constant; a file may lack it
+	Reset         bool   `json:"reset,omitempty"`          // its consumer has OnReset; not in the hash
 	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or not enough for a verdict
 	Shape         Shape  `json:"schema,omitzero"`
-	// Steps is set for [FlowData], except in files of release 0.4. The pointer keeps a Reader comparable.
+	// Steps is set for [FlowData], but a file may lack it. The pointer keeps a Reader comparable.
 	Steps *[]Step `json:"steps,omitempty"`
 	// DataVersion is the Version of the flow's definition, for [FlowData].
 	DataVersion int `json:"dataVersion,omitempty"`
@@ -81,7 +81,7 @@ func (r Reader) WithoutLate() Reader {
 	if r.Late {
 		r.Late = false
 		r.ContentType = ""
-		r.Shape = OfReader(reflect.TypeFor[struct{}]()) // release 0.3 does not know Ignores
+		r.Shape = OfReader(reflect.TypeFor[struct{}]())
 	}
 	return r
 }
@@ -175,42 +175,6 @@ func (f File) Encode() []byte {
 	f.Flows = sorted(f.Flows, func(r Reader) []string { return []string{r.Consumer, r.Hash()} })
 	data, _ := json.MarshalIndent(f, "", "  ") // a file is plain data
 	return append(data, '\n')
-}
-
-// AsOfRelease05 returns the file as release 0.5 would have written it, without what Late may read.
-func (f File) AsOfRelease05() File {
-	f.Readers = slices.Clone(f.Readers)
-	for i, r := range f.Readers {
-		f.Readers[i] = r.WithoutLate()
-	}
-	return f
-}
-
-// AsOfRelease04 returns the file as release 0.4 would have written it, without resets and the steps of flows.
-func (f File) AsOfRelease04() File {
-	f = f.AsOfRelease05()
-	for i := range f.Readers {
-		f.Readers[i].Reset = false
-	}
-	f.Flows = slices.Clone(f.Flows)
-	for i := range f.Flows {
-		f.Flows[i].Steps = nil
-	}
-	return f
-}
-
-// AsOfRelease03 returns the file as release 0.3 would have written it, without the fields that were added later.
-func (f File) AsOfRelease03() File {
-	f = f.AsOfRelease05()
-	f.Flows = nil
-	for i := range f.Readers {
-		r := &f.Readers[i]
-		r.Ignores = false
-		r.ContentType = ""
-		r.From = ""
-		r.Reset = false
-	}
-	return f
 }
 
 func sorted[T any](entries []T, key func(T) []string) []T {

@@ -1,5 +1,5 @@
 // Package hookstream defines the names, subjects and NATS permissions of the two optional webhook streams: the
 // endpoints' queues and the log of failed requests.
 //
-// A mesh whose NATS users have only the permissions of release 0.1 works without these streams.
+// A mesh works without these streams, so its NATS users need no permissions for them until they exist.
 package hookstream

@@ -51,8 +51,8 @@ func checkStream(info *jetstream.StreamInfo) error {
 	return checkLeader(info.Cluster)
 }
 
-// checkConsumer is checkLeader for a consumer. An older server that is still loading a consumer does not say "not
-// found", but reports an empty state without a cluster.
+// checkConsumer is checkLeader for a consumer. Some NATS versions do not say "not found" while they load a consumer,
+// but report an empty state without a cluster.
 func (g *JS) checkConsumer(info *jetstream.ConsumerInfo) error {
 	if replicated, _ := g.replicated.Load(info.Stream); replicated == true && info.Cluster == nil && !g.isAlone() {
 		return errNotLeader

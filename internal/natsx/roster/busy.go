@@ -11,7 +11,6 @@ const BusyAfter = 45 * time.Second
 type Busy struct {
 	Subscription string    `json:"subscription"`
 	Full         bool      `json:"full,omitempty"`    // all of the process's slots are taken, or all that a slow tenant may have
-	Stuck        bool      `json:"stuck,omitempty"`   // and each by a long run; only 0.6 sets it
 	Hanging      int       `json:"hanging,omitempty"` // the calls that have also taken ten times the process's mean
 	EventID      string    `json:"eventId"`           // the event of the oldest handler; "" if the long runs have just ended
 	Since        time.Time `json:"since"`             // when that handler started, by the process's clock

@@ -14,7 +14,7 @@ const GoneAfter = HeartbeatInterval + 20*time.Second
 type Inbox struct {
 	ID       string `json:"id"`       // the schema and the database's identity, when the handler last ran
 	Database string `json:"database"` // database.schema
-	// Checked is zero before 0.6, for a single connection, and until another process runs the subscription.
+	// Checked is zero for a single connection, and until another process runs the subscription.
 	Checked Check `json:"checked,omitzero"`
 }
 

@@ -21,14 +21,14 @@ func TestOnlyDifferentDatabasesDivideASubscription(t *testing.T) {
 		"two servers of one image":          {checked("image", "a", 5, 0), checked("image", "b", 5, 1), true},
 		"two databases, at once":            {checked("one", "a", 1, 1), checked("two", "b", 0, 0), true},
 		"an original beside its copy":       {checked("blue", "a", 5, 0), checked("green", "a", 2, 0), true},
-		"two databases, one on release 0.5": {checked("one", "a", 5, 0), Inbox{ID: "two"}, true},
+		"two databases, one unchecked":      {checked("one", "a", 5, 0), Inbox{ID: "two"}, true},
 		"replicas":                          {checked("image", "a", 5, 0), checked("image", "a", 5, 1), false},
-		"a replica of release 0.5":          {checked("image", "a", 5, 0), Inbox{ID: "image"}, false},
+		"an unchecked replica":              {checked("image", "a", 5, 0), Inbox{ID: "image"}, false},
 		"a user who may not read meta":      {checked("image", "a", 5, 0), checked("image", "", 5, 0), false},
 		"a first relay's start":             {checked("image", "template", 5, 1), checked("image", "a", 0, 0), false},
 		"just after an upgrade":             {checked("blue", "a", 5, 1), checked("green", "a", 0, 0), false},
 		"an idle handler after an upgrade":  {idle, checked("green", "a", 2, 0), false},
-		"the same, beside release 0.5":      {idle, Inbox{ID: "blue"}, false},
+		"the same, beside an unchecked one": {idle, Inbox{ID: "blue"}, false},
 	} {
 		var processes []Process
 		for i, inbox := range []Inbox{c.a, c.b} {

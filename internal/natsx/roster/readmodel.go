@@ -60,7 +60,7 @@ func DifferentBuilds(processes []Process, subscription string, now time.Time) []
 		case s == nil, p.Stopping, now.Sub(p.SeenAt) > GoneAfter:
 		case first == nil:
 			first = &p
-		case p.Build != first.Build, s.Readers != first.Subscription(subscription).Readers: // release 0.4 has only the latter
+		case p.Build != first.Build, s.Readers != first.Subscription(subscription).Readers:
 			return []string{first.Instance, p.Instance}
 		}
 	}

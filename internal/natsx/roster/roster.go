@@ -21,20 +21,17 @@ type Process struct {
 	Instance      string             `json:"instance"`
 	Version       string             `json:"version"`           // jetmesh version
 	Program       string             `json:"program,omitempty"` // main module path
-	Service       string             `json:"service,omitempty"` // empty before 0.6
-	Build         string             `json:"build,omitempty"`   // identifies the executable; empty before 0.5
+	Service       string             `json:"service,omitempty"`
+	Build         string             `json:"build,omitempty"` // identifies the executable
 	StartedAt     time.Time          `json:"startedAt"`
 	SeenAt        time.Time          `json:"seenAt"`
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
 	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false before 0.3
-	CanHold       bool               `json:"canHold,omitempty"`      // false before 0.3
-	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false before 0.3
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 	Busy          []Busy             `json:"working,omitempty"`
-	FormerBusy    []Busy             `json:"busy,omitempty"` // from release 0.5, whose servers call each entry a stall
-	Running       []Run              `json:"runs,omitempty"` // up to MaxRuns, the longest first; none before 0.6
+	Running       []Run              `json:"runs,omitempty"` // up to MaxRuns, the longest first
 
 	Defaults string `json:"defaults,omitempty"` // the Release of its mesh.Defaults
 
@@ -57,12 +54,11 @@ type SubscriptionInfo struct {
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
-	// These are the fields of the subscription's Limit. They are empty before 0.6.
+	// These are the fields of the subscription's Limit.
 	LimitConcurrency int           `json:"limitConcurrency,omitempty"`
 	LimitRate        int           `json:"limitRate,omitempty"`
 	LimitPer         time.Duration `json:"limitPer,omitempty"`
 
-	// These are empty before 0.7.
 	Timeout           time.Duration `json:"timeout,omitempty"`
 	RetryFor          time.Duration `json:"retryFor,omitempty"`
 	SharedConnections int           `json:"sharedConnections,omitempty"`
@@ -71,16 +67,16 @@ type SubscriptionInfo struct {
 	// SurplusSince is when the oldest event was stored that an ordered subscription holds for a slow tenant's turn.
 	SurplusSince time.Time `json:"surplusSince,omitzero"`
 
-	// Load is nil before 0.7, and for webhooks.
+	// Load is nil for webhooks.
 	Load      *Load      `json:"load,omitempty"`
 	Postponed *Postponed `json:"postponed,omitempty"`
 
-	// ConnectionHolders is set while events wait for the connections that the handlers share. It is empty before 0.8.
+	// ConnectionHolders is set while events wait for the connections that the handlers share.
 	ConnectionHolders ConnectionHolders `json:"connectionHolders,omitempty"`
-	// MissingHandlers lists up to ten event types that wait, because no process handles them. It is empty before 0.8.
+	// MissingHandlers lists up to ten event types that wait, because no process handles them.
 	MissingHandlers []MissingHandler `json:"missingHandlers,omitempty"`
 
-	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
+	// Readers is the hash under which the process stores its handlers' shapes.
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.
 	ReadModels []string `json:"readModels,omitempty"`

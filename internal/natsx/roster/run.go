@@ -25,11 +25,10 @@ type Run struct {
 	Attempt      int       `json:"attempt"`
 	Since        time.Time `json:"since"`                 // by the process's clock
 	PastTimeout  bool      `json:"pastTimeout,omitempty"` // the handler ignores its context, and the attempt has failed
-	Fair         bool      `json:"fair,omitempty"`        // the subscription has FairBy; false before 0.7
+	Fair         bool      `json:"fair,omitempty"`        // the subscription has FairBy
 	Tenant       string    `json:"tenant,omitempty"`      // with Fair; empty for an event without the header
-	CanCancel    bool      `json:"canCancel,omitempty"`   // false before 0.7, and for batches and webhooks
+	CanCancel    bool      `json:"canCancel,omitempty"`   // false for batches and webhooks
 
-	// These are empty before 0.8.
 	AggregateType string `json:"aggregateType,omitempty"`
 	AggregateID   string `json:"aggregateId,omitempty"`
 

@@ -19,12 +19,12 @@ func Service() string { return service() }
 
 var service = sync.OnceValue(func() string {
 	if info, ok := debug.ReadBuildInfo(); ok && info.Path != "" && info.Path != "command-line-arguments" {
-		return ServiceOf(info.Path)
+		return serviceOf(info.Path)
 	}
 	// The program was built from a list of files. `go run main.go` names it main, so its folder says more.
 	executable, _ := os.Executable() // without it, the folder alone is the name
 	folder, _ := os.Getwd()
-	return ServiceOf(path.Join(filepath.ToSlash(folder), strings.TrimSuffix(filepath.Base(executable), ".exe")))
+	return serviceOf(path.Join(filepath.ToSlash(folder), strings.TrimSuffix(filepath.Base(executable), ".exe")))
 })
 
 var (
@@ -33,9 +33,9 @@ var (
 	roleNames = []string{"api", "app", "consumer", "server", "service", "worker"}
 )
 
-// ServiceOf names a service after the import path of its main package or module: billing for shop/cmd/billing, and
+// serviceOf names a service after the import path of its main package or module: billing for shop/cmd/billing, and
 // shop-server for shop/cmd/server.
-func ServiceOf(importPath string) string {
+func serviceOf(importPath string) string {
 	parts := slices.DeleteFunc(strings.Split(importPath, "/"), func(part string) bool {
 		return part == "" || part == "cmd" || part == "main" || majorVersion.MatchString(part)
 	})

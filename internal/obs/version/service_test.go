@@ -14,8 +14,8 @@ func TestServiceIsNamedAfterItsCommand(t *testing.T) {
 		"/main":                              "main",
 		Module + "/cmd/jetmesh":              OwnService,
 	} {
-		if got := ServiceOf(importPath); got != want {
-			t.Errorf("ServiceOf(%q) = %q, want %q", importPath, got, want)
+		if got := serviceOf(importPath); got != want {
+			t.Errorf("serviceOf(%q) = %q, want %q", importPath, got, want)
 		}
 	}
 	if got := Service(); got != "version.test" {
