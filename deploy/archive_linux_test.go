@@ -79,7 +79,7 @@ func followInstallPage(t *testing.T, archive string) {
 	}
 
 	name := strings.TrimSuffix(filepath.Base(archive), ".tar.gz")
-	commands := strings.ReplaceAll(productionCommands(t), "jetmesh_v0.7.0_linux_amd64", name)
+	commands := regexp.MustCompile(`jetmesh_v[\d.]+_linux_amd64`).ReplaceAllLiteralString(productionCommands(t), name)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-e", "-x", "-c", commands)

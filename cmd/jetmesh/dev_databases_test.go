@@ -45,8 +45,8 @@ func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
 		defer conn.Close(t.Context())
 		e := meshtest.Event(orders.Consumer) // the example's handler refuses its type
 		e.AggregateID = "from-" + name
-		e.MaxRetries = 1
-		if err := pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error { _, err := outbox.Write(t.Context(), tx, e); return err }); err != nil {
+		e.MaxAttempts = 1
+		if err := pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error { _, err := outbox.New(nil).Write(t.Context(), tx, e); return err }); err != nil {
 			t.Fatal(err)
 		}
 		meshtest.Await(t, "the failure in "+name, func() bool {

@@ -45,11 +45,11 @@ func TestDevDeliversWebhooks(t *testing.T) {
 	ids := map[string]string{}
 	err = pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error {
 		for _, consumer := range []string{"webhook", "partners"} {
-			w, err := outbox.Write(t.Context(), tx, mesh.Event{Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{"total": 490}`)})
+			w, err := outbox.New(nil).Write(t.Context(), tx, mesh.Event{Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{"total": 490}`)})
 			if err != nil {
 				return err
 			}
-			ids[consumer] = w.Row.ID
+			ids[consumer] = w[0].Row.ID
 		}
 		return nil
 	})

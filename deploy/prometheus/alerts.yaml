@@ -70,14 +70,14 @@ groups:
           summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. `jetmesh doctor` says what can help.'
           runbook_url: docs/operating/runbook.md#subscription-lag
 
-      # Standbys export this age too, so it also fires while the active relay is from before 0.3 and knows no topics.
+      # Standbys export this age too, so it also fires while the active relay is stuck and exports nothing.
       - alert: JetmeshPublishedEventsWait
         expr: max by (cluster, namespace, job, schema) (jetmesh_topic_unnumbered_age_seconds) > 300
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'A published event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for the relay. Run `jetmesh doctor` to check for a relay before 0.3 or a missing grant.'
+          summary: 'A published event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for the relay. Run `jetmesh doctor` to check for a failing relay or a missing grant.'
           runbook_url: docs/operating/runbook.md#published-events-wait
 
       - alert: JetmeshSubscriberStopped
@@ -171,7 +171,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Compensation commands that keep failing: {{ $value }}. They are retried until RetryFor ends. Fix the cause that `jetmesh commands ls --status failed` shows.'
+          summary: 'Compensation commands that keep failing: {{ $value }}. They are retried until RetryFor ends. Fix the cause that `jetmesh commands ls --status failing` shows.'
           runbook_url: docs/operating/runbook.md#failing-commands
 
       - alert: JetmeshSagasKeepFailing
@@ -264,7 +264,7 @@ groups:
           max by (cluster, namespace, condition) (
             jetmesh_outbox_condition{level="attention",
               condition!~"(events|subscription|flow)_.+|aggregate_held|consumer_waiting|commands_(exhausted|failing)|sagas_dead|queue_late",
-              condition!~"endpoint_(disabled|failing|missed)|relay_(missing|behind)|topic_(no_relay|old_relay|no_grant|relay_failing|exhausted|copy_failing)"}
+              condition!~"endpoint_(disabled|failing|missed)|relay_(missing|behind)|topic_(no_relay|no_grant|relay_failing|exhausted|copy_failing)"}
             unless (
               jetmesh_outbox_condition{condition=~"postgres_away|relay_failing|scheduled_not_moved|recurring_late"} and on (cluster, namespace) (
                 jetmesh_outbox_condition{condition="relay_missing"} or max by (cluster, namespace, job, schema) (jetmesh_outbox_lease_held) == 0

@@ -106,7 +106,7 @@ tests:
         exp_samples: [{value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshStreamFillsUp", stream="KV_mesh-commands"}'}]
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 17h, exp_samples: []}
 
-  # Topics, in the same three phases. Only the standby b exports the age, as beside an active relay before 0.3.
+  # Topics, in the same three phases. Only the standby b exports the age, as beside an active relay that is stuck.
   - interval: 1m
     input_series:
       - {series: 'jetmesh_outbox_lease_held{job="orders", schema="mesh", instance="a"}', values: '1x240'}

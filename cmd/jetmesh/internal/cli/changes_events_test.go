@@ -27,8 +27,10 @@ func TestChangeASecondServiceWantsTheEvent(t *testing.T) {
 		}
 		c.ExpectEffect(written[0].Row.ID)
 		second.IdempotencyKey = "loyalty:order:placed:1"
-		again, err := outbox.Write(t.Context(), tx, second)
-		c.ExpectEffect(again.Row.ID)
+		again, err := outbox.New(nil).Write(t.Context(), tx, second)
+		if err == nil {
+			c.ExpectEffect(again[0].Row.ID)
+		}
 		return err
 	}))
 	c.Works("mail")

@@ -38,7 +38,7 @@ type (
 
 func readsAs[T any](consumer, eventType string) mesh.Subscription {
 	topic := mesh.Topic[T]{Type: eventType, AggregateType: "order"}
-	return mesh.Subscribe(consumer, topic, mesh.FromOldest, func(context.Context, mesh.Delivery[T]) error { return nil })
+	return mesh.Handle(topic.Subscriber(consumer, mesh.FromOldest), func(context.Context, mesh.Delivery[T]) error { return nil })
 }
 
 // describedMesh publishes order.placed, which two services read, and has a reader of order.audited.

@@ -29,7 +29,7 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 		Cents int `json:"cents"`
 	}
 	o := operated(t)
-	typed := mesh.On("loyalty", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil })
+	typed := mesh.Handle(mesh.Route[order]{Consumer: "loyalty", Type: "order.placed"}, func(context.Context, mesh.Delivery[order]) error { return nil })
 	o.Handle(typed, mesh.Handle(mesh.RawRoute("mail", "order.paid"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	writes := func(eventType string, v any) string {
 		return contractsFile(t, shape.File{Writers: []shape.Writer{{Type: eventType, Shape: shape.OfWriter(reflect.TypeOf(v))}}})
@@ -52,7 +52,7 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	stored.Type = "order.placed"
 	stored.Payload = []byte(`{"cents":"s3cret"}`)
 	id := o.Write(stored)[0].Row.ID
-	readers, _ := meshaccess.Private.Shapes(mesh.On("bonus", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil }))
+	readers, _ := meshaccess.Private.Shapes(mesh.Handle(mesh.Route[order]{Consumer: "bonus", Type: "order.placed"}, func(context.Context, mesh.Delivery[order]) error { return nil }))
 	out := o.expect(exitFailure, id, "", "contracts check", contractsFile(t, shape.File{Readers: readers}))
 	t.Log(out)
 	if strings.Contains(out, "s3cret") {

@@ -104,11 +104,13 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		o.expect(exitOK, "", "", "subs resume mail --reason private-"+id)
 		must(o.Pool.Exec(ctx, `insert into mesh.saga_step (saga_id, seq, code, state, request) values (gen_random_uuid(), 1, 'c', 'EXECUTED', $1)`, string(w[0].Row.Payload)))
 		must(m.JetStream().Publish(ctx, m.Names.NotificationSubject("purged"), fmt.Appendf(nil, `{"aggregateType":"customer","aggregateId":%q,"errorMessage":"private-%[1]s"}`, id)))
-		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error {
+		must(nil, outbox.New(o.Pool).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 			_, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
 			return err
 		}))
-		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error { return flow.New(outbox.New(nil), onboarding).Start(ctx, tx, id, "private-"+id) }))
+		must(nil, outbox.New(o.Pool).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+			return flow.New(outbox.New(nil), onboarding).Start(ctx, tx, id, "private-"+id)
+		}))
 		must(o.Pool.Exec(ctx, `insert into mesh.flow_kept (event_id, committed_by, aggregate_type, aggregate_id, definition, kind, payload)
 			values (gen_random_uuid(), now(), 'customer', $1, 'renewal', 'flow.kept', $2)`, id, w[0].Row.Payload))
 		must(nil, hookqueue.Of(m).Enqueue(ctx, hookstream.QueuePrefix+"partner", w[0].Row.Event, ""))

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -26,7 +25,7 @@ func withLateCopy(t *testing.T) (o *operatedMesh, published time.Time, between s
 	}
 	between = o.publishMembers("nobody", 0)
 	topic := mesh.Topic[struct{}]{Type: "member.joined", AggregateType: "member"}
-	o.Handle(mesh.Subscribe("sms", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error {
+	o.Handle(mesh.Handle(topic.Subscriber("sms", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error {
 		return mesh.Permanent(errors.New("no number"))
 	}))
 	o.Relay(outbox.RelayConfig{})
@@ -84,21 +83,5 @@ func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
 	}
 	if got := warningOf("skip --yes"); got != "" {
 		t.Errorf("got %q; want no warning of an event that is skipped already", got)
-	}
-}
-
-// It is not parallel, because the libraries read the process's own variable.
-func TestScriptsChooseTheClockAndThePlaceOfItsWarning(t *testing.T) {
-	o, _, between := withLateCopy(t)
-	for _, value := range []string{"0.6", string(compat.ConsumerTime)} {
-		t.Setenv(compat.Variable, value)
-		o.expect(exitOK, "0 events would", "", "events skip --dry-run --consumer sms --since "+between)
-	}
-	for _, value := range []string{"0.7", string(compat.JSONWarning)} {
-		t.Setenv(compat.Variable, value)
-		code, out, errs := runCommand(t, strings.Fields("events ls -o json --subscriber sms --since "+between)...)
-		if code != exitOK || strings.Contains(out, clockWarning) || !json.Valid([]byte(errs)) || !strings.Contains(errs, clockWarning) {
-			t.Errorf("%s: want the warning as JSON on stderr, got exit code %d:\n%s%s", value, code, out, errs)
-		}
 	}
 }

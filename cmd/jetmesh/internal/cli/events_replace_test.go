@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/mesh"
 )
 
 func TestReplaceAndExportFromTheCommandLine(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	e := meshtest.Event("payouts")
-	e.MaxRetries = mesh.NoRetries
+	e.MaxAttempts = 1
 	e.AggregateType = "payout"
 	id := o.Write(e)[0].Row.ID
 	o.expect(0, "failed", "", "events fail "+id+" --error-message 422")

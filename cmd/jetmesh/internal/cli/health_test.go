@@ -35,7 +35,7 @@ func TestCommandsGiveOneVerdictOnASubscriber(t *testing.T) {
 	topic := mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 	_, stopRelay := o.Relay(outbox.RelayConfig{})
 	start := func() (stop func()) {
-		_, stop = o.Handle(outbox.Subscribe(o.Pool, "loyalty", topic, mesh.FromOldest, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[int]) error {
+		_, stop = o.Handle(outbox.Handle(outbox.New(o.Pool), topic.Subscriber("loyalty", mesh.FromOldest), func(_ context.Context, _ pgx.Tx, d mesh.Delivery[int]) error {
 			if d.Data < 0 {
 				return mesh.Permanent(errors.New("a negative amount"))
 			}
@@ -45,7 +45,7 @@ func TestCommandsGiveOneVerdictOnASubscriber(t *testing.T) {
 	}
 	publish := func(amount int) {
 		t.Helper()
-		if err := outbox.InTx(t.Context(), o.Pool, func(tx pgx.Tx) error {
+		if err := outbox.New(o.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 			_, err := outbox.New(nil).Publish(t.Context(), tx, topic.New("O-1", amount))
 			return err
 		}); err != nil {

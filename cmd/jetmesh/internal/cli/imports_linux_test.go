@@ -29,7 +29,7 @@ func (o *operatedMesh) publishMembers(prefix string, n int) string {
 
 func (o *operatedMesh) pausedSubscriber(name string, more ...mesh.Subscription) {
 	topic := mesh.Topic[struct{}]{Type: "member.joined", AggregateType: "member"}
-	m, _ := o.Handle(append(more, mesh.Subscribe(name, topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return nil }))...)
+	m, _ := o.Handle(append(more, mesh.Handle(topic.Subscriber(name, mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return nil }))...)
 	if err := m.WaitStarted(o.t.Context()); err != nil {
 		o.t.Fatal(err)
 	}

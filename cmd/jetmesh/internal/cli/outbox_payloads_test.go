@@ -6,14 +6,8 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
-	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -40,7 +34,7 @@ func TestCommandsAnswerAlikeIfPayloadsAreKeptOnce(t *testing.T) {
 	o.Relay(outbox.RelayConfig{})
 	o.await("mail", "subs ls")
 	o.expect(exitUsage, "", "give once or per-copy", "outbox keep-payloads twice", direct...)
-	o.expect(exitOK, "cannot see every program", "", "outbox keep-payloads once", direct...)
+	o.expect(exitOK, "Payloads are kept once.", "", "outbox keep-payloads once", direct...)
 	must(o.Pool.Exec(ctx, `select mesh.publish('order.placed', 'order', name, jsonb_build_object('Customer', name || '@example.com', 'Extra', 1))
 		from unnest(array['ann', 'bob', 'eve']) name`))(t)
 	o.AwaitCount(outbox.StatusDispatched, 3)
@@ -104,23 +98,10 @@ func TestNewMeshKeepsPayloadsOnce(t *testing.T) {
 	}
 }
 
-func TestKeepPayloadsOnceRefusesOnlyRunningOlderProcesses(t *testing.T) {
+func TestKeepPayloadsOnceNamesUsersWhoLackAGrant(t *testing.T) {
 	t.Parallel()
 	in, ctx := newInstallation(t), t.Context()
-	m, source, _ := in.relay()
-	announce := func(age time.Duration) {
-		at := time.Now().Add(-age)
-		process := roster.Process{Instance: "shop-1", Service: "shop", SeenAt: at}
-		if err := kv.Open(m.JetStream(), m.Names.FloorsBucket()).Set(ctx, floors.Process.Key("shop-1"), process); err != nil {
-			t.Fatal(err)
-		}
-		if err := kv.Open(m.JetStream(), m.Names.AdminBucket()).Set(ctx, outboxname.RegistrationKey+source, map[string]any{"seenAt": at}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	announce(0)
-	in.expect(operate.ExitConflict, "from before 0.8: process shop-1 of shop, an admin server.", "outbox", "keep-payloads", "once")
-	announce(2 * time.Minute)
+	in.relay()
 	in.expect(exitOK, "Payloads are kept once.", "outbox", "keep-payloads", "once")
 
 	reader := "reader_" + in.Pool.Config().ConnConfig.Database

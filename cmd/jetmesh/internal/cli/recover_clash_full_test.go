@@ -19,7 +19,7 @@ func TestRecoverListsAClashUntilItIsDecided(t *testing.T) {
 	shop.Relay(outbox.RelayConfig{})
 	billing := shop.newDatabase()
 	billing.Mesh.Defaults.Release = "0.8"
-	billing.Handle(outbox.OnceRaw(billing.Pool, "billing", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	billing.Handle(outbox.Handle(outbox.New(billing.Pool), mesh.RawRoute("billing", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	run := func(statements string) { must(shop.Pool.Exec(t.Context(), statements))(t) }
 	place := func(order, payload string) {
 		run(`select mesh.write('billing', 'order.placed', 'order', '` + order + `', '` + payload + `', idempotency_key => 'order-placed:` + order + `')`)

@@ -96,10 +96,10 @@ func runService(env *meshtest.Env, subs ...mesh.Subscription) (stop func()) {
 
 // runBilling answers each order with a mail.
 func runBilling(env *meshtest.Env) (stop func()) {
-	return runService(env, outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	return runService(env, outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		mail := meshtest.Event("mail")
 		mail.IdempotencyKey = "invoice:" + d.ID
-		_, err := outbox.Write(ctx, tx, mail)
+		_, err := outbox.New(nil).Write(ctx, tx, mail)
 		return err
 	}))
 }
@@ -130,7 +130,7 @@ func (d restoreDrill) restoreBilling() (restored *meshtest.Env) {
 
 func TestRecoverRepairsARestoredDump(t *testing.T) {
 	shop := newRestoreDrill(t)
-	shop.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	shop.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	restored := shop.restoreBilling()
 	on := shop.on(restored)
 	plan := shop.expect(exitOK, "nothing was changed", "", "recover --dry-run"+on)
@@ -172,7 +172,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 
 func TestRecoverIsCompleteIfTheReceiversDropRepeats(t *testing.T) {
 	shop := newRestoreDrill(t)
-	shop.Handle(outbox.OnceRaw(shop.Pool, "mail", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	shop.Handle(outbox.Handle(outbox.New(shop.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	restored := shop.restoreBilling()
 	shop.expect(6, "Start or resume billing", "", "recover --yes --wait 100s"+shop.on(restored))
 	runBilling(restored)

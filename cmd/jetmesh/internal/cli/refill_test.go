@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/compat"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -35,32 +34,22 @@ func TestRefillCountsPublishedEventsWhoseCopiesArePurged(t *testing.T) {
 	}
 }
 
-// It is not parallel, because the libraries read the process's own variable.
-func TestRefillThatForgetsNotesLeavesOutEventsSentEarlier(t *testing.T) {
+func TestResendToAnOwnerIncludesEventsSentEarlier(t *testing.T) {
+	t.Parallel()
 	in, ctx := newInstallation(t), t.Context()
 	in.relay()
 	route := mesh.Route[int]{Consumer: "wallet", Type: "visited"}
 	in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(route, func(context.Context, mesh.Delivery[int]) error { return nil }))
-	must(in.Pool.Exec(ctx, `select mesh.write('wallet', 'visited', 'member', (n / 3)::text, '1') from generate_series(0, 14) n`))(t)
-	in.AwaitCount(outbox.StatusDispatched, 15)
+	must(in.Pool.Exec(ctx, `select mesh.write('wallet', 'visited', 'member', (n / 3)::text, '1') from generate_series(0, 5) n`))(t)
+	in.AwaitCount(outbox.StatusDispatched, 6)
 	must(in.Pool.Exec(ctx, `update mesh.outbox set published_at = now() - interval '2 hours' where seq in (select min(seq) from mesh.outbox group by aggregate_id)`))(t)
 
 	flags := []string{"wallet", "--owner", "--subscriber", "wallet", "--from", "1h",
 		"--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString()}
-	for _, c := range []struct {
-		variable, command, sent string
-		tells                   bool
-	}{
-		{"", "subs refill --aggregate-id 0 --forget-notes", "2 events sent", false},
-		{"", "subs resend --aggregate-id 1 --forget-notes", "3 events sent", true},
-		{"", "subs refill --aggregate-id 2", "3 events sent", true},
-		{"0.6", "subs refill --aggregate-id 3 --forget-notes", "3 events sent", true},
-		{"0.5,0.6", "subs refill --aggregate-id 4 --forget-notes", "2 events sent", false},
-	} {
-		t.Setenv(compat.Variable, c.variable)
-		code, out, errs := runCommand(t, append(strings.Fields(c.command), flags...)...)
-		if code != exitOK || !strings.Contains(out, c.sent) || strings.Contains(errs, "1 of these events had been sent before --from") != c.tells {
-			t.Errorf("%+v: exit code %d and\n%s%s", c, code, out, errs)
+	for _, command := range []string{"subs resend --aggregate-id 0 --forget-notes", "subs resend --aggregate-id 1"} {
+		code, out, errs := runCommand(t, append(strings.Fields(command), flags...)...)
+		if code != exitOK || !strings.Contains(out, "3 events sent") || !strings.Contains(errs, "1 of these events had been sent before --from") {
+			t.Errorf("%s: exit code %d and\n%s%s", command, code, out, errs)
 		}
 	}
 }

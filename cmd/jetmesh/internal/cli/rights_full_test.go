@@ -168,7 +168,7 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 			}
 			app, topic := as("app"), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 			as("relay").Relay(outbox.RelayConfig{})
-			app.Handle(outbox.Subscribe(app.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+			app.Handle(outbox.Handle(outbox.New(app.Pool), topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
 			now := topic.New("O-1", 1)
 			due := now
 			now.IdempotencyKey = "repeated"
@@ -225,7 +225,7 @@ func TestGrantsSufficeWhereThePublicMayCallNoFunction(t *testing.T) {
 		t.Fatal(err)
 	}
 	as("relay").Relay(outbox.RelayConfig{})
-	app.Handle(outbox.Subscribe(app.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+	app.Handle(outbox.Handle(outbox.New(app.Pool), topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
 	app.AwaitCount(outbox.StatusDispatched, 1)
 	if result, err := outbox.New(app.Pool).Wait(ctx, published, "loyalty"); err != nil || result.State != outbox.Handled {
 		t.Errorf("Wait returned %+v, %v", result, err)

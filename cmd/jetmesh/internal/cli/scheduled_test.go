@@ -47,7 +47,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 	if _, err := m.JetStream().Publish(t.Context(), m.Names.CommandSubject("mail", "remind"), []byte(command.CommandID("far"))); err != nil { // a stray hint
 		t.Fatal(err)
 	}
-	if err := outbox.InTx(t.Context(), o.Pool, func(tx pgx.Tx) error {
+	if err := outbox.New(o.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 		_, err := command.Write(t.Context(), outbox.New(nil), tx, command.Command{Consumer: "mail", Type: "remind", AggregateType: "cart", AggregateID: "42",
 			IdempotencyKey: "soon", Payload: []byte("{}"), NotBefore: soon})
 		return err

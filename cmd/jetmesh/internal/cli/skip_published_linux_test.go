@@ -20,7 +20,7 @@ func TestSkipOfPublishedEventsWarnsAndIsListedLast(t *testing.T) {
 	o.Relay(outbox.RelayConfig{})
 	failure := mesh.RetryAfter(time.Hour, errors.New("no answer"))
 	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
-	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return failure }),
+	o.Handle(mesh.Handle(topic.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return failure }),
 		mesh.Handle(mesh.RawRoute("stock", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return failure }))
 	o.publishOrder(topic.Type)
 	o.publishOrder(topic.Type)
@@ -42,7 +42,7 @@ func TestSkipByIDWarnsOnceOfPublishedEvents(t *testing.T) {
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
-	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return mesh.Permanent(errors.New("no")) }))
+	o.Handle(mesh.Handle(topic.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return mesh.Permanent(errors.New("no")) }))
 	o.publishOrder(topic.Type)
 	o.publishOrder(topic.Type)
 	o.AwaitCount(outbox.StatusFailed, 2)

@@ -49,7 +49,7 @@ func TestSubsShowNamesHeldAggregates(t *testing.T) {
 	e := meshtest.Event("ledger")
 	e.AggregateType = "account"
 	e.AggregateID = "7"
-	e.MaxRetries = mesh.NoRetries
+	e.MaxAttempts = 1
 	head := o.Write(e, e, e)[0].Row.ID
 	direct := " --nats-url " + server.URL()
 	for _, flag := range []string{"", direct} {

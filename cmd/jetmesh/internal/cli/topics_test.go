@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
+	"math"
 	"slices"
 	"testing"
 
-	"jetmesh/admin"
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -54,10 +57,13 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(exitOK, "fax is unsubscribed from 1 type", "subs", "give-up", "fax", "--yes")
 
 	var got []string
-	entries, _, err := admin.NewAudit(m).List(ctx, admin.AuditFilter{Target: "loyalty"}, 50, "")
-	for _, e := range entries {
-		got = append(got, e.Action+" "+string(e.Outcome))
-	}
+	entries := streamread.Source{JS: m.JetStream(), Stream: m.Names.AuditStream(), Subject: m.Names.AuditSubject("*", "*")}
+	err := entries.ReadLog(ctx, 1, math.MaxUint64, func(msg *streamread.Message) {
+		var e client.AuditEntry
+		if json.Unmarshal(msg.Data, &e) == nil && e.Target == "loyalty" {
+			got = append(got, e.Action+" "+string(e.Outcome))
+		}
+	})
 	for _, want := range []string{"subscribeToTopic ok", "unsubscribeFromTopic refused", "unsubscribeFromTopic ok", "rebuildSubscriber ok"} {
 		if !slices.Contains(got, want) {
 			t.Errorf("the audit log has %q (error %v), want %q", got, err, want)

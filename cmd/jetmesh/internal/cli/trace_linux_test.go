@@ -26,7 +26,7 @@ func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
 		e := meshtest.Event("mail")
 		e.Type = "subscription.renewal.reminder.requested"
 		e.AggregateID = d.ID
-		_, err := outbox.Write(ctx, tx, e)
+		_, err := outbox.New(nil).Write(ctx, tx, e)
 		return err
 	}))
 	// With more than 200 events, the tree and the timeline both say what they leave out.

@@ -39,7 +39,7 @@ func TestListsShowAPauseBesideFailures(t *testing.T) {
 	o, direct := operatedDirectly(t)
 	o.Relay(outbox.RelayConfig{})
 	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
-	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error {
+	o.Handle(mesh.Handle(topic.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error {
 		return mesh.Permanent(errors.New("no mailbox"))
 	}))
 	o.publishOrder(topic.Type)

@@ -157,7 +157,7 @@ func TestEventsWithoutACopyAreNeverLeftOutSilently(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
-	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return nil }))
+	o.Handle(mesh.Handle(topic.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return nil }))
 	id := o.publishOrder(topic.Type)
 	awaitScreen(t, "events ls --status waiting", "1 published event also waits for its copy")
 	for flags, code := range map[string]int{"waiting --dry-run": exitOK, "pending --yes": exitOK, "waiting --yes": 6, "waiting --yes --all-outboxes": 6} {

@@ -11,11 +11,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -28,11 +26,10 @@ func newOutboxKeepPayloads(s *settings.Settings) *cobra.Command {
 		Long: `Keep a published payload once, in the topic log, or in each subscriber's copy too.
 
 With once, a new copy gives up its payload when it is handled. That saves disk, and jetmesh reads
-the payload from the log. Releases before 0.8 cannot, so the command refuses while it sees such a
-process. It cannot see all of them: upgrade every program and every copy of jetmesh first.
+the payload from the log.
 
-With per-copy, each copy gets its payload back, which needs the disk again. Run it before you go back
-to 0.7. Both are safe to repeat, and services can keep running.
+With per-copy, each copy gets its payload back, which needs the disk again. Both are safe to repeat,
+and services can keep running.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. Run it for each outbox.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,13 +47,7 @@ It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. Run
 		}}
 }
 
-const unseenPrograms = "This command cannot see every program. It misses those that only write or read events, standby relays, " +
-	"an admin server beside a newer one, stopped services, scripts, and other copies of jetmesh."
-
 func keepPayloadsOnce(ctx context.Context, cmd *cobra.Command, op outbox.Operator) error {
-	if err := refuseOlderProcesses(ctx, op); err != nil {
-		return err
-	}
 	db, out := readcommitted.DB{Pool: op.DB}, cmd.OutOrStdout()
 	ungranted, err := sharedpayload.Ungranted(ctx, db, op.Schema)
 	if err == nil {
@@ -66,34 +57,11 @@ func keepPayloadsOnce(ctx context.Context, cmd *cobra.Command, op outbox.Operato
 		return fmt.Errorf("switch the outbox: %w", err)
 	}
 	say(out, "Payloads are kept once. Each new copy gives up its payload when it is handled.")
-	say(out, "%s All must be of 0.8 or newer.", unseenPrograms)
-	say(out, "Before you go back to 0.7, run `jetmesh outbox keep-payloads per-copy`.")
 	if users := strings.Join(ungranted, ", "); users != "" {
 		say(out, "Warning: these users may read events, but not the topic log, so reading a handled copy fails for them: %s. "+
 			"Run `grant select on %s.topic_event to %[1]s`.", users, op.Schema)
 	}
 	return nil
-}
-
-func refuseOlderProcesses(ctx context.Context, op outbox.Operator) error {
-	state, err := op.Schema.State(ctx, op.DB)
-	if err != nil {
-		return err
-	}
-	older, err := topicwatch.OlderProcesses(ctx, op.Mesh, state.Source, state.Lease)
-	if err != nil {
-		return err
-	}
-	if found, err := topicwatch.HasOlderAdminServer(ctx, op.Mesh, state.Source); err != nil {
-		return err
-	} else if found {
-		older = append(older, "an admin server")
-	}
-	if len(older) == 0 {
-		return nil
-	}
-	return &mesh.ChangeError{Reason: fmt.Sprintf("nothing was changed, because these are from before 0.8: %s. Upgrade them, and try again; "+
-		"a stopped one counts for up to %.0f s. %s", strings.Join(older, ", "), topicwatch.RegisteredWithin.Seconds(), unseenPrograms)}
 }
 
 func keepPayloadsPerCopy(ctx context.Context, cmd *cobra.Command, op outbox.Operator) error {
@@ -108,8 +76,8 @@ func keepPayloadsPerCopy(ctx context.Context, cmd *cobra.Command, op outbox.Oper
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("%w; run the command again before you go back to 0.7", err)
+		return fmt.Errorf("%w; run the command again to continue", err)
 	}
-	say(cmd.OutOrStdout(), "Each copy has its own payload; %s changed. Release 0.7 can use this outbox.", quantity.Phrase(total, "copy", "copies"))
+	say(cmd.OutOrStdout(), "Each copy has its own payload; %s changed.", quantity.Phrase(total, "copy", "copies"))
 	return nil
 }

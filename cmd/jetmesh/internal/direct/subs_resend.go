@@ -13,7 +13,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/compat"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -82,14 +81,11 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				if dbs.err != nil {
 					return dbs.err
 				}
-				// A script that uses the former name has undone only the effects of the events sent since --from.
-				repeatsEffects := opts.ForgetNotes && !compat.RefillForgetNotes.Old()
-				sentOnly := cmd.CalledAs() == "refill" && (repeatsEffects || compat.RefillFrom.Old())
 				var done outbox.Refilled
 				var sentEarlier int
 				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))
 				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "refillSubscription", Target: args[0], TargetName: what}, func() (err error) {
-					done, sentEarlier, err = outboxaccess.Private.Refill(ctx, op, args[0], consumer, since, until, opts, sentOnly)
+					done, sentEarlier, err = outboxaccess.Private.Refill(ctx, op, args[0], consumer, since, until, opts, false)
 					return err
 				})
 				if err == nil || done != (outbox.Refilled{}) {

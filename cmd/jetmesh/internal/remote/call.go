@@ -12,7 +12,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/compat"
 	"jetmesh/internal/text/input"
 )
 
@@ -73,9 +72,6 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 		c.endpoints.list = c.listEndpointNames
 		if err := do(c, args); err != nil {
 			return err
-		}
-		if c.json && c.warning != "" && compat.JSONWarning.Old() {
-			_ = settings.PrintJSON(c.errs, map[string]string{"warning": c.warning}) // the command's work is done
 		}
 		c.printConsoleLink(recorder)
 		return nil

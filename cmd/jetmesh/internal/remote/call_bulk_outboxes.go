@@ -136,7 +136,7 @@ func (c *adminCall) printParts(k resource, v verb, parts []outboxPart) error {
 		answer := struct {
 			Items   []outboxPart `json:"items"`
 			Warning string       `json:"warning,omitempty"`
-		}{parts, c.answerWarning()}
+		}{parts, c.warning}
 		if err := settings.PrintJSON(c.out, answer); err != nil {
 			return err
 		}

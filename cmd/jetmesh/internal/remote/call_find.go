@@ -9,7 +9,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/compat"
 )
 
 // An outboxFinder returns the names of the outboxes that have a record. ctx asks all outboxes.
@@ -84,9 +83,6 @@ func isInvalid(err error) bool {
 // record does not exist.
 func unsearched(missing *operate.Error, advice string) *operate.Error {
 	e := operate.Unreachable("not in this outbox")
-	if compat.UnknownID.Old() {
-		e = new(*missing)
-	}
 	e.Target = missing.Target
 	e.Advice = advice
 	return e

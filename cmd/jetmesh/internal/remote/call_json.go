@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/compat"
 )
 
 // remark adds a field to the documents that printJSON prints. It is for facts that the text has and the response lacks.
@@ -43,17 +42,9 @@ func (c *adminCall) printJSON(body []byte) error {
 	return c.printWithWarning(body)
 }
 
-// answerWarning returns the text of [adminCall.warn] that belongs into a JSON answer, or "".
-func (c *adminCall) answerWarning() string {
-	if compat.JSONWarning.Old() {
-		return ""
-	}
-	return c.warning
-}
-
 // printWithWarning prints an object, with the command's warning after any that the object has.
 func (c *adminCall) printWithWarning(body []byte) error {
-	if c.answerWarning() == "" {
+	if c.warning == "" {
 		return operate.PrintJSON(c.out, body)
 	}
 	var fields map[string]json.RawMessage

@@ -196,8 +196,8 @@ func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 func (c *adminCall) printListEnd(fields map[string]json.RawMessage) error {
 	rest := map[string]any{}
 	maps.Copy(rest, c.remarks)
-	if warning := c.answerWarning(); warning != "" {
-		rest["warning"] = warning
+	if c.warning != "" {
+		rest["warning"] = c.warning
 	}
 	for name, value := range fields {
 		if name != "items" && name != "nextCursor" {

@@ -13,7 +13,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/compat"
 )
 
 // deadFilter holds the flags that select dead letters.
@@ -76,7 +75,7 @@ func (f *deadFilter) resolve(c *adminCall) (err error) {
 // chosenSource returns the outbox that --outbox names, or "". Without this filter, any outbox's server covers the dead
 // letters of all.
 func chosenSource(s *settings.Settings) string {
-	if s.Admin.Outbox == client.AllOutboxes || compat.DeadLetterOutbox.Old() {
+	if s.Admin.Outbox == client.AllOutboxes {
 		return ""
 	}
 	return s.Admin.Outbox

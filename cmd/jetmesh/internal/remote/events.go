@@ -33,7 +33,7 @@ func newEvents(s *settings.Settings) *cobra.Command {
 }
 
 func newEventsList(s *settings.Settings) *cobra.Command {
-	f := eventFilter{aggregateTypes: repeatedFlag{alwaysAddsUp: true}}
+	var f eventFilter
 	var p paging
 	var sort string
 	var text searchText

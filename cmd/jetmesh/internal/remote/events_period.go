@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/compat"
 )
 
 // A subscriber's copy of a published event has two clocks: the publication, which the API calls written, and the making of
@@ -25,7 +24,7 @@ func (f *recordFilter) hasPeriod() bool { return !f.since.Time.IsZero() || !f.un
 
 // hasFormerWords reports whether the filter is spelt as for release 0.5, which knew only the time of the copy.
 func (f *eventFilter) hasFormerWords() bool {
-	return f.consumerFlag.Changed && len(f.byStatus.states) == 0 && !compat.ConsumerTime.Old()
+	return f.consumerFlag.Changed && len(f.byStatus.states) == 0
 }
 
 // disputedPeriods select the copies that only one clock puts within --since and --until. No copy precedes its publication.

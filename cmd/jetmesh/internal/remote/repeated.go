@@ -4,24 +4,18 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
-
-	"jetmesh/internal/compat"
 )
 
 // repeatedFlag wraps a single-value flag so that it can be repeated. The flag gets all values, joined with commas.
 type repeatedFlag struct {
 	pflag.Value
-	all          []string
-	alwaysAddsUp bool // it did in 0.4 too
+	all []string
 }
 
 func (r *repeatedFlag) wrap(flag *pflag.Flag) { r.Value, flag.Value = flag.Value, r }
 
 // Set adds a value.
 func (r *repeatedFlag) Set(value string) error {
-	if compat.RepeatedFlags.Old() && !r.alwaysAddsUp {
-		r.all = nil
-	}
 	r.all = append(r.all, optionalList(value)...)
 	return r.Value.Set(strings.Join(r.all, ","))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/spelling"
 )
 
@@ -56,10 +57,8 @@ func (s *Settings) ListEffective(cmd *cobra.Command) (list []*Effective, unknown
 			}
 		}
 	}
-	for _, variable := range libraryVariables {
-		if name := settingOf(variable); src.env[variable] != "" {
-			byName[name] = &Effective{Name: name, Value: src.env[variable], From: variable, Variable: variable, Commands: []string{}}
-		}
+	if name, value := settingOf(advice.Variable), src.env[advice.Variable]; value != "" { // it has no flag
+		byName[name] = &Effective{Name: name, Value: value, From: advice.Variable, Variable: advice.Variable, Commands: []string{}}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		list = append(list, byName[name])

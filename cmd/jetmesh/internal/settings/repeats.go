@@ -7,8 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"jetmesh/internal/compat"
 )
 
 // selectingFlags choose what a command shows or changes. Of other flags the last value counts, so that a script can
@@ -56,7 +54,7 @@ func (v *singleValue) Set(text string) error {
 }
 
 func checkRepeats(cmd *cobra.Command) error {
-	if slices.Contains(readingCommands, cmd.Name()) || compat.RepeatedFlags.Old() {
+	if slices.Contains(readingCommands, cmd.Name()) {
 		return nil
 	}
 	var errs []error

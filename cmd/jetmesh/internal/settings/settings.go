@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/text/setting"
@@ -56,7 +55,7 @@ func (s *Settings) Register(flags *pflag.FlagSet) {
 // validates the shared settings.
 func (s *Settings) Complete(cmd *cobra.Command) error {
 	s.command = cmd.CommandPath()
-	errs := []error{compat.Check(), checkRepeats(cmd)}
+	errs := []error{checkRepeats(cmd)}
 	var typed *typedCommand
 	if takesSettings(cmd) && cmd.HasParent() { // the root command only prints its help
 		src, err := readSources(cmd.Root(), s.Environ)

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/spelling"
 )
@@ -133,15 +132,12 @@ func configPath(root *cobra.Command, env map[string]string) string {
 	return env[VariableOf(configFlag)]
 }
 
-// libraryVariables have no flags, because the libraries read them.
-var libraryVariables = []string{advice.Variable, compat.Variable}
-
 // isForeignVariable reports whether a JETMESH_ variable is meant for something other than this program's settings.
 func isForeignVariable(name, value string) bool {
 	switch rest := strings.TrimPrefix(name, VariablePrefix); {
 	case strings.HasPrefix(rest, "TEST_"), strings.HasSuffix(rest, "_PASSWORD"): // variables for tests, and passwords for nats.conf
 		return true
-	case slices.Contains(libraryVariables, name):
+	case name == advice.Variable: // the libraries read it
 		return true
 	case strings.HasSuffix(rest, "_PORT"): // Kubernetes sets NAME_PORT=tcp://… for each Service
 		return strings.HasPrefix(value, "tcp://") || strings.HasPrefix(value, "udp://")

@@ -330,7 +330,7 @@ func TestRelayOnALeafNodeKeepsToTheLinksLimit(t *testing.T) {
 			}
 			tx := must(l.Pool.Begin(t.Context()))(t)
 			defer tx.Rollback(t.Context())
-			if _, err := outbox.Write(t.Context(), tx, sized(test.tooLarge)); err == nil || !strings.Contains(err.Error(), "max_payload") {
+			if _, err := outbox.New(nil).Write(t.Context(), tx, sized(test.tooLarge)); err == nil || !strings.Contains(err.Error(), "max_payload") {
 				t.Errorf("got %v, want Write to refuse the event", err)
 			}
 		})
