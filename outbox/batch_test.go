@@ -61,15 +61,15 @@ func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {
 	env := meshtest.New(t)
 	spans := tracetest.NewSpanRecorder()
 	env.Mesh.TracerProvider = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
-	env.Handle(fixture.InFullBatches(2, outbox.OnceBatch(env.Pool, "orders", "order.created", func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+	env.Handle(fixture.InFullBatches(2, outbox.HandleBatch(outbox.New(env.Pool), mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 		follow := meshtest.Event("leaf")
-		_, err := outbox.Write(ctx, tx, follow)
+		_, err := outbox.New(nil).Write(ctx, tx, follow)
 		for _, d := range b {
 			follow.AggregateID = d.ID
-			_, one := outbox.Write(d.Context(), tx, follow)
+			_, one := outbox.New(nil).Write(d.Context(), tx, follow)
 			traced := follow
 			traced.Trace(d.Context())
-			_, many := outbox.WriteMany(ctx, tx, []mesh.Event{traced})
+			_, many := outbox.New(nil).Write(ctx, tx, traced)
 			err = errors.Join(err, one, many)
 		}
 		return err
@@ -117,9 +117,11 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 			s.Concurrency = 16
 		},
 		"concurrency of subscriber orders must be": func(s *mesh.Subscription) { s.Concurrency = -1 },
-		"handler for orders order.created is nil":  func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
+		"handler for orders order.created is nil": func(s *mesh.Subscription) {
+			*s = mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, nil)
+		},
 		"are for handlers made with HandleBatch": func(s *mesh.Subscription) {
-			*s = fixture.InFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
+			*s = fixture.InFullBatches(5, mesh.Handle(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Delivery[int]) error { return nil }))
 		},
 	} {
 		sub := batched
@@ -133,8 +135,8 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 func TestBatchHandlerHasTheShapeOfOneEvent(t *testing.T) {
 	t.Parallel()
 	type order struct{ Total int }
-	single, _ := meshaccess.Private.Shapes(mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[order]) error { return nil }))
-	batched, _ := meshaccess.Private.Shapes(outbox.OnceBatch(nil, "orders", "order.created", func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }))
+	single, _ := meshaccess.Private.Shapes(mesh.Handle(mesh.Route[order]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Delivery[order]) error { return nil }))
+	batched, _ := meshaccess.Private.Shapes(outbox.HandleBatch(outbox.New(nil), mesh.Route[order]{Consumer: "orders", Type: "order.created"}, func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }))
 	if !reflect.DeepEqual(single, batched) {
 		t.Errorf("a batch handler reads %+v, want %+v", batched, single)
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -125,48 +124,7 @@ func cellsOf[Tx any](driver string, base outbox.Client[Tx]) (cells []cell) {
 	return cells
 }
 
-// releasedForm returns the cell's subscription as the function of a release makes it, if there was one.
-func releasedForm(c cell, pool outbox.Beginner, db *sql.DB) (sub mesh.Subscription, exists bool) {
-	s, n, topic, from := c.schema, c.name, c.topic(), mesh.FromOldest
-	one, many, raw := leaveEffect[pgx.Tx, int], leaveEffects[pgx.Tx, int], leaveEffect[pgx.Tx, []byte]
-	oneSQL, manySQL, rawSQL := leaveEffect[*sql.Tx, int], leaveEffects[*sql.Tx, int], leaveEffect[*sql.Tx, []byte]
-	sub, exists = map[string]mesh.Subscription{
-		"pgx-mesh-strings-false":        outbox.Once(pool, n, n, one),
-		"pgx-mesh-strings-true":         outbox.OnceBatch(pool, n, n, many),
-		"pgx-mesh-any-false":            outbox.OnceRaw(pool, n, mesh.AnyType, raw),
-		"pgx-mesh-for-false":            outbox.OnceTopic(pool, n, topic, one),
-		"pgx-mesh-for-true":             outbox.OnceTopicBatch(pool, n, topic, many),
-		"pgx-mesh-subscriber-false":     outbox.Subscribe(pool, n, topic, from, one),
-		"pgx-mesh-subscriber-true":      outbox.SubscribeBatch(pool, n, topic, from, many),
-		"pgx-mesh-rawsubscriber-false":  outbox.SubscribeRaw(pool, n, n, from, raw),
-		"pgx-other-strings-false":       outbox.OnceIn(s, pool, n, n, one),
-		"pgx-other-strings-true":        outbox.OnceBatchIn(s, pool, n, n, many),
-		"pgx-other-any-false":           s.OnceRaw(pool, n, mesh.AnyType, raw),
-		"pgx-other-for-false":           outbox.OnceTopicIn(s, pool, n, topic, one),
-		"pgx-other-for-true":            outbox.OnceTopicBatchIn(s, pool, n, topic, many),
-		"pgx-other-subscriber-false":    outbox.SubscribeIn(s, pool, n, topic, from, one),
-		"pgx-other-subscriber-true":     outbox.SubscribeBatchIn(s, pool, n, topic, from, many),
-		"pgx-other-rawsubscriber-false": s.SubscribeRaw(pool, n, n, from, raw),
-		"sql-mesh-strings-false":        outbox.OnceSQL(db, n, n, oneSQL),
-		"sql-mesh-strings-true":         outbox.OnceBatchSQL(db, n, n, manySQL),
-		"sql-mesh-any-false":            outbox.OnceRawSQL(db, n, mesh.AnyType, rawSQL),
-		"sql-mesh-for-false":            outbox.OnceTopicSQL(db, n, topic, oneSQL),
-		"sql-mesh-for-true":             outbox.OnceTopicBatchSQL(db, n, topic, manySQL),
-		"sql-mesh-subscriber-false":     outbox.SubscribeSQL(db, n, topic, from, oneSQL),
-		"sql-mesh-subscriber-true":      outbox.SubscribeBatchSQL(db, n, topic, from, manySQL),
-		"sql-other-strings-false":       outbox.OnceSQLIn(s, db, n, n, oneSQL),
-		"sql-other-strings-true":        outbox.OnceBatchSQLIn(s, db, n, n, manySQL),
-		"sql-other-any-false":           s.OnceRawSQL(db, n, mesh.AnyType, rawSQL),
-		"sql-other-for-false":           outbox.OnceTopicSQLIn(s, db, n, topic, oneSQL),
-		"sql-other-for-true":            outbox.OnceTopicBatchSQLIn(s, db, n, topic, manySQL),
-		"sql-other-subscriber-false":    outbox.SubscribeSQLIn(s, db, n, topic, from, oneSQL),
-		"sql-other-subscriber-true":     outbox.SubscribeBatchSQLIn(s, db, n, topic, from, manySQL),
-	}[n]
-	return sub, exists
-}
-
-// Each cell first handles an event in its released form, if it had one. The new form then takes over its subscription,
-// as in a rolling deploy, and handles a second one.
+// Each cell handles an event, and after a restart a second one.
 func TestEveryDriverSchemaRouteAndBatch(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -186,11 +144,11 @@ func TestEveryDriverSchemaRouteAndBatch(t *testing.T) {
 		must(env.Pool.QueryRow(ctx, query, args...).Scan(&n))
 		return n
 	}
-	round := func(n int, form func(cell) mesh.Subscription) {
+	round := func(n int) {
 		t.Helper()
 		var subs []mesh.Subscription
 		for _, c := range cells {
-			sub := form(c)
+			sub := c.sub
 			sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 			subs = append(subs, sub)
 		}
@@ -220,23 +178,8 @@ func TestEveryDriverSchemaRouteAndBatch(t *testing.T) {
 			}
 		}
 	}
-	released := 0
-	round(1, func(c cell) mesh.Subscription {
-		sub, exists := releasedForm(c, env.Pool, db)
-		if !exists {
-			return c.sub
-		}
-		released++
-		was, _ := meshaccess.Private.Shapes(sub)
-		if is, _ := meshaccess.Private.Shapes(c.sub); !reflect.DeepEqual(was, is) {
-			t.Errorf("%s reads %+v, but its released form %+v", c.name, is, was)
-		}
-		return sub
-	})
-	if released != 30 {
-		t.Errorf("%d cells ran in a released form, want 30", released)
-	}
-	round(2, func(c cell) mesh.Subscription { return c.sub })
+	round(1)
+	round(2)
 }
 
 func withEachClient(t *testing.T, pgxTest func(*testing.T, *meshtest.Env, outbox.Client[pgx.Tx]), sqlTest func(*testing.T, *meshtest.Env, outbox.Client[*sql.Tx]),
@@ -347,7 +290,7 @@ func reschedules[Tx any](t *testing.T, env *meshtest.Env, box outbox.Client[Tx])
 			t.Errorf("scheduled are %+v (%v, %v), want %d at %s", page.Items, err, listErr, want, later)
 		}
 	}
-	if err := outbox.Cancel(t.Context(), env.Pool, "reminder"); err != nil {
+	if err := outbox.DefaultSchema.Cancel(t.Context(), env.Pool, "reminder"); err != nil {
 		t.Error(err)
 	}
 }
@@ -402,21 +345,6 @@ func TestMisusedClientNamesTheRemedy(t *testing.T) {
 	}
 }
 
-// A handler that keeps its FirstDelivery after a move to Handle would find the note, and skip every event.
-func TestFirstDeliveryRefusesTheTransactionOfAnORMHandler(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	sub := outbox.Handle(ormOn(sqlOn(t, env)), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx *ormTx, d mesh.Delivery[[]byte]) error {
-		_, err := outbox.FirstDelivery(ctx, tx.inner, d)
-		return mesh.Permanent(err)
-	})
-	env.Handle(sub)
-	env.Relay(outbox.RelayConfig{})
-	if row := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed); !strings.Contains(row.ErrorMessage, "remove the call of FirstDelivery") {
-		t.Errorf("the event failed with %q", row.ErrorMessage)
-	}
-}
-
 func TestMaxAttemptsCountsTheFirstAttempt(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -449,8 +377,7 @@ func TestMaxAttemptsCountsTheFirstAttempt(t *testing.T) {
 		t.Errorf("Validate() = %v", err)
 	}
 	other := mesh.Handle(mesh.RawRoute("orders", "other"), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	other.MaxRetries = 2
-	sub.MaxRetries = 300 // as in a subscription that package webhook has made
+	other.MaxAttempts = 2
 	for attempts, want := range map[int]string{2: "", 3: "is set twice, to 2 and to 3", -1: "must be between 1 and 1000, not -1"} {
 		sub.MaxAttempts = attempts
 		err := meshaccess.Private.Check([]mesh.Subscription{other, sub})

@@ -108,7 +108,7 @@ func TestKeyThatIsAlwaysLockedStillFires(t *testing.T) {
 		t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
 		done = make(chan error, 1)
 		go func() {
-			_, err := outbox.Write(t.Context(), tx, debounced("orders", "1", n, mesh.Debounce{Quiet: time.Hour}))
+			_, err := outbox.New(nil).Write(t.Context(), tx, debounced("orders", "1", n, mesh.Debounce{Quiet: time.Hour}))
 			done <- err
 		}()
 		return tx, done
@@ -147,7 +147,7 @@ func TestWrongDebounceWritesNothing(t *testing.T) {
 	} {
 		e := debounced("orders", "2", 1, good)
 		change(&e)
-		err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+		err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 			if _, err := outbox.New(nil).Write(t.Context(), tx, debounced("orders", "1", 1, good), e); !strings.Contains(fmt.Sprint(err), want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("got %.200v, want only %s", err, want)
 			}

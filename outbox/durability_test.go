@@ -21,11 +21,11 @@ func TestWritersChooseWhatMayBeLost(t *testing.T) {
 		return s
 	}
 	for _, c := range []struct{ given, jetmesh, want string }{{"off", "", "local"}, {"off", "off", "off"}, {"on", "", "on"}, {"local", "", "local"}} {
-		err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+		err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 			if _, err := tx.Exec(t.Context(), `select set_config('synchronous_commit', $1, true), set_config('jetmesh.synchronous_commit', $2, true)`, c.given, c.jetmesh); err != nil {
 				return err
 			}
-			_, err := outbox.Write(t.Context(), tx, meshtest.Event("bills"))
+			_, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("bills"))
 			if got := setting(tx); got != c.want {
 				t.Errorf("synchronous_commit = %s with jetmesh.synchronous_commit = %q: it became %s, not %s", c.given, c.jetmesh, got, c.want)
 			}
@@ -43,7 +43,7 @@ func TestWritersChooseWhatMayBeLost(t *testing.T) {
 	env.Write(meshtest.Event("orders"))
 	got := make(chan string, 10)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(outbox.Once(env.Pool, "orders", "order.created", func(_ context.Context, tx pgx.Tx, _ mesh.Delivery[any]) error {
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.Route[any]{Consumer: "orders", Type: "order.created"}, func(_ context.Context, tx pgx.Tx, _ mesh.Delivery[any]) error {
 		got <- setting(tx)
 		return nil
 	}))

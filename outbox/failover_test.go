@@ -14,7 +14,7 @@ func TestEffectsThatARestoredDumpLacksAreHadAgain(t *testing.T) {
 	t.Parallel()
 	original := fixture.WithEffects(t)
 	once := func(env *meshtest.Env) mesh.Subscription {
-		return outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect)
+		return outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 	}
 	_, stopHandler := original.Handle(once(original))
 	stop := fixture.StartRelay(t, original)

@@ -39,9 +39,11 @@ func TestCallerThatGoesAwayIsToldWhetherItCommitted(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var id string
-			err := outbox.InTx(ctx, pool, func(tx pgx.Tx) error {
-				w, err := outbox.Write(ctx, tx, meshtest.Event("orders"))
-				id = w.Row.ID
+			err := outbox.New(pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
+				w, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("orders"))
+				if err == nil {
+					id = w[0].Row.ID
+				}
 				time.AfterFunc(after, cancel)
 				return err
 			})
@@ -70,8 +72,8 @@ func TestTransactionWhoseContextEndedBeforeCommitIsRolledBack(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	ctx, cancel := context.WithCancel(t.Context())
-	err := outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, meshtest.Event("orders"))
+	err := outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
+		_, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("orders"))
 		cancel()
 		return err
 	})

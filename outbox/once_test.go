@@ -24,7 +24,7 @@ func TestEventDeliveredAgainHasNoSecondEffect(t *testing.T) {
 			t.Parallel()
 			env := fixture.WithEffects(t)
 			var runs atomic.Int64
-			m, _ := env.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			m, _ := env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 				runs.Add(1)
 				return fixture.Effect(ctx, tx, d)
 			}))
@@ -55,7 +55,7 @@ func TestCommitWhoseAnswerIsLostIsFoundByTheRetry(t *testing.T) {
 		}
 		return nil
 	}}
-	env.Handle(fixture.QuickRetries(outbox.OnceRaw(lost, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	env.Handle(fixture.QuickRetries(outbox.Handle(outbox.New(lost), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		runs.Add(1)
 		return fixture.Effect(ctx, tx, d)
 	})))

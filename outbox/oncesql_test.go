@@ -25,18 +25,18 @@ func TestSQLFormsTakeOnlyTransactions(t *testing.T) {
 	fixture.EachSQLDriver(t, func(t *testing.T, driver *fixture.SQLDriver) {
 		ctx, env := t.Context(), meshtest.New(t)
 		db := driver.On(t, env)
+		box := outbox.NewORM(nil, func(tx outbox.SQLTx) outbox.SQLTx { return tx })
 		calls := func(tx outbox.SQLTx) []error {
 			written, published := fixture.Keyed(uuid.NewString()), fixture.Keyed(uuid.NewString())
 			later := time.Now().Add(time.Hour)
 			written.NotBefore = later
 			published.NotBefore = later
 			published.Consumer = ""
-			_, noteErr := outbox.FirstDelivery(ctx, tx, mesh.Delivery[int]{Event: mesh.Event{ID: uuid.NewString()}})
-			_, writeErr := outbox.WriteEventsSQL(ctx, tx, written)
-			_, publishErr := outbox.PublishEventsSQL(ctx, tx, published)
-			return []error{noteErr, writeErr, publishErr,
-				outbox.RescheduleSQL(ctx, tx, written.IdempotencyKey, time.Date(2100, 1, 2, 3, 4, 5, 0, time.UTC)),
-				outbox.CancelSQL(ctx, tx, published.IdempotencyKey)}
+			_, writeErr := box.Write(ctx, tx, written)
+			_, publishErr := box.Publish(ctx, tx, published)
+			return []error{writeErr, publishErr,
+				box.Reschedule(ctx, tx, written.IdempotencyKey, time.Date(2100, 1, 2, 3, 4, 5, 0, time.UTC)),
+				box.Cancel(ctx, tx, published.IdempotencyKey)}
 		}
 		conn, err := db.Conn(ctx)
 		if err != nil {
@@ -51,15 +51,15 @@ func TestSQLFormsTakeOnlyTransactions(t *testing.T) {
 			}
 		}
 		err = fixture.InSQLTx(ctx, db, func(tx *sql.Tx) error {
-			if err := outbox.CancelSQL(ctx, tx, uuid.NewString()); !errors.Is(err, outbox.ErrNotScheduled) {
-				t.Errorf("CancelSQL of an unknown event returned %v, want ErrNotScheduled", err)
+			if err := box.Cancel(ctx, tx, uuid.NewString()); !errors.Is(err, outbox.ErrNotScheduled) {
+				t.Errorf("Cancel of an unknown event returned %v, want ErrNotScheduled", err)
 			}
 			return errors.Join(append(append(calls(tx), calls(entLikeTx{tx})...), calls(fixture.BunLikeTx{Tx: tx})...)...)
 		})
-		const state = `select concat_ws(' ', (select count(*) from mesh.inbox), (select count(*) from mesh.topic_scheduled),
+		const state = `select concat_ws(' ', (select count(*) from mesh.topic_scheduled),
 			(select count(*) from mesh.scheduled where not_before = '2100-01-02 03:04:05Z'))`
-		if got := scan[string](t, env, state); err != nil || got != "3 0 3" {
-			t.Errorf("notes, scheduled publishes and moved events: %s, error %v; want 3 0 3", got, err)
+		if got := scan[string](t, env, state); err != nil || got != "0 3" {
+			t.Errorf("scheduled publishes and moved events: %s, error %v; want 0 3", got, err)
 		}
 	})
 }

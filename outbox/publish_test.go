@@ -48,9 +48,9 @@ func requireText(t *testing.T, db outbox.Querier, query, want string) {
 
 func publishWith(ctx context.Context, tx writer, events ...mesh.Event) ([]outbox.Written, error) {
 	if tx, ok := tx.(sqlWriter); ok {
-		return outbox.PublishEventsSQL(ctx, tx.Tx, events...)
+		return outbox.NewSQL(nil).Publish(ctx, tx.Tx, events...)
 	}
-	return outbox.PublishEvents(ctx, tx.(pgxWriter).tx, events...)
+	return outbox.New(nil).Publish(ctx, tx.(pgxWriter).tx, events...)
 }
 
 func TestPublishInsertsOneRowAndKnowsItsKeys(t *testing.T) {
@@ -106,20 +106,20 @@ func TestTopicPublishesOrWritesItsJSON(t *testing.T) {
 	defer db.Close()
 	tx, err := db.BeginTx(ctx, nil)
 	requireNoError(t, err)
-	requireNoError(t, errors.Join(outbox.PublishSQL(mesh.WithTraceID(ctx, "t-1"), tx, placedTopic, "O-1", placedOrder{1}), tx.Commit()))
+	_, err = outbox.NewSQL(nil).Publish(mesh.WithTraceID(ctx, "t-1"), tx, placedTopic.New("O-1", placedOrder{1}))
+	requireNoError(t, errors.Join(err, tx.Commit()))
 	requireText(t, pool, `select concat_ws(' ', event_type, aggregate_type, aggregate_id, convert_from(payload, 'UTF8'), trace_id) from mesh.topic_event`,
 		`order.placed order O-1 {"N":1} t-1`)
 
-	e, err := placedTopic.EventFor("billing", "O-2", placedOrder{2})
-	requireNoError(t, err)
+	e := placedTopic.For("billing").New("O-2", placedOrder{2})
 	meshtest.WithPool(t, pool).Write(e)
 	requireText(t, pool, `select consumer || convert_from(payload, 'UTF8') from mesh.outbox`, `billing{"N":2}`)
 
 	open := fixture.Begin(t, pool)
-	if _, err := outbox.PublishEvents(ctx, open, e); err == nil || !strings.Contains(err.Error(), "use Write") {
+	if _, err := outbox.New(nil).Publish(ctx, open, e); err == nil || !strings.Contains(err.Error(), "use Write") {
 		t.Errorf("an event with a consumer: got %v, want a refusal", err)
 	}
-	if err := outbox.Publish(ctx, open, mesh.Topic[func()]{Type: "t", AggregateType: "a"}, "1", nil); err == nil || !strings.Contains(err.Error(), "encode") {
+	if _, err := outbox.New(nil).Publish(ctx, open, mesh.Topic[func()]{Type: "t", AggregateType: "a"}.New("1", nil)); err == nil || !strings.Contains(err.Error(), "encode") {
 		t.Errorf("a payload without JSON: got %v, want an encoding error", err)
 	}
 }
@@ -130,7 +130,10 @@ func TestPublishIsDurableAndWakesTheRelay(t *testing.T) {
 	listener := connect(t, pool.Config().ConnString())
 	_, err := listener.Exec(ctx, `update mesh.meta set relay_asleep = true; listen mesh_outbox`)
 	requireNoError(t, err)
-	inGo := func(tx pgx.Tx) error { return outbox.Publish(ctx, tx, placedTopic, "O-1", placedOrder{1}) }
+	inGo := func(tx pgx.Tx) error {
+		_, err := outbox.New(nil).Publish(ctx, tx, placedTopic.New("O-1", placedOrder{1}))
+		return err
+	}
 	inSQL := func(tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, `select mesh.publish('order.placed', 'order', 'O-1', '{}')`)
 		return err
@@ -144,8 +147,10 @@ func TestPublishIsDurableAndWakesTheRelay(t *testing.T) {
 		}
 	}
 	for name, commit := range map[string]func() error{
-		"Publish":      func() error { return pgx.BeginFunc(ctx, pool, durably(inGo)) },
-		"InTx":         func() error { return outbox.InTx(ctx, pool, durably(inGo)) },
+		"Publish": func() error { return pgx.BeginFunc(ctx, pool, durably(inGo)) },
+		"InTx": func() error {
+			return outbox.New(pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error { return durably(inGo)(tx) })
+		},
 		"mesh.publish": func() error { return pgx.BeginFunc(ctx, pool, durably(inSQL)) },
 	} {
 		requireNoError(t, commit())
@@ -159,7 +164,7 @@ func TestPublishIsDurableAndWakesTheRelay(t *testing.T) {
 }
 
 func publishInGo(ctx context.Context, tx pgx.Tx, e mesh.Event) (writeResult, error) {
-	w, err := outbox.PublishEvents(ctx, tx, e)
+	w, err := outbox.New(nil).Publish(ctx, tx, e)
 	if err != nil {
 		return writeResult{}, err
 	}
@@ -203,7 +208,7 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 	known.ID = uuid.NewString()
 	waiting.NotBefore = tomorrow
 	requireNoError(t, pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		_, err := outbox.PublishEvents(ctx, tx, known, waiting)
+		_, err := outbox.New(nil).Publish(ctx, tx, known, waiting)
 		return err
 	}))
 	headers := func(n int) func(*event) {
@@ -321,7 +326,10 @@ func TestServiceWithReleasedGrantsPublishesAfterTheUpgrade(t *testing.T) {
 	requireNoError(t, schema.Migrate(ctx, conn))
 	run(fmt.Sprintf(releasedGrants, granted) + `; set role ` + granted)
 	withoutTopics() // the role may not use them
-	publish := func(tx pgx.Tx) error { return outbox.PublishIn(ctx, schema, tx, placedTopic, "O-1", placedOrder{1}) }
+	publish := func(tx pgx.Tx) error {
+		_, err := outbox.New(nil).WithSchema(schema).Publish(ctx, tx, placedTopic.New("O-1", placedOrder{1}))
+		return err
+	}
 	if err := pgx.BeginFunc(ctx, conn, publish); err == nil || !strings.Contains(err.Error(), "the role needs") {
 		t.Errorf("without grants: got %v, want them named", err)
 	}
@@ -348,7 +356,7 @@ func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 	meshtest.WithPool(t, pool).Write(second)
 	var published []outbox.Written
 	requireNoError(t, pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) (err error) {
-		published, err = outbox.PublishEvents(ctx, tx, first, third)
+		published, err = outbox.New(nil).Publish(ctx, tx, first, third)
 		return err
 	}))
 	expect := func(f outbox.ScheduledFilter, want string) {
@@ -369,7 +377,7 @@ func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 	expect(outbox.ScheduledFilter{}, "first second third")
 	expect(outbox.ScheduledFilter{Type: placedTopic.Type}, "first third")
 	expect(outbox.ScheduledFilter{Consumer: second.Consumer}, "second")
-	requireNoError(t, outbox.Reschedule(ctx, pool, "first", now.Add(4*time.Hour)))
-	requireNoError(t, outbox.Cancel(ctx, pool, published[1].Row.ID))
+	requireNoError(t, outbox.DefaultSchema.Reschedule(ctx, pool, "first", now.Add(4*time.Hour)))
+	requireNoError(t, outbox.DefaultSchema.Cancel(ctx, pool, published[1].Row.ID))
 	expect(outbox.ScheduledFilter{}, "second first")
 }

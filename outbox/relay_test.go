@@ -1,6 +1,7 @@
 package outbox_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -18,8 +19,8 @@ func TestRollbackPublishesNothing(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(s.On("orders"))
 	for range 20 {
-		err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-			if _, err := outbox.WriteMany(t.Context(), tx, fixture.Events("orders", 3)); err != nil {
+		err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+			if _, err := outbox.New(nil).Write(t.Context(), tx, fixture.Events("orders", 3)...); err != nil {
 				return err
 			}
 			return errors.New("roll back")

@@ -40,8 +40,10 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 	e.Payload = []byte(`{"card":"secret"}`)
 	var id string
 	err := pgx.BeginFunc(ctx, env.Pool, func(tx pgx.Tx) error {
-		w, err := outbox.Write(ctx, tx, e)
-		id = w.Row.ID
+		w, err := outbox.New(nil).Write(ctx, tx, e)
+		if err == nil {
+			id = w[0].Row.ID
+		}
 		return err
 	})
 	if err != nil {
@@ -128,7 +130,7 @@ func TestSpansOfRefusedAndUnsampledEvents(t *testing.T) {
 	e := meshtest.Event("orders")
 	e.Consumer = "no such name"
 	err := pgx.BeginFunc(ctx, env.Pool, func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, e)
+		_, err := outbox.New(nil).Write(ctx, tx, e)
 		return err
 	})
 	request.End()

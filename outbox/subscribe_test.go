@@ -32,8 +32,9 @@ func ignorePlaced(context.Context, mesh.Delivery[placedOrder]) error { return ni
 func publishPlaced(t *testing.T, env *meshtest.Env, aggregate string, from, to int) {
 	t.Helper()
 	for n := from; n <= to; n++ {
-		requireNoError(t, outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-			return outbox.Publish(t.Context(), tx, placedTopic, aggregate, placedOrder{n})
+		requireNoError(t, outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+			_, err := outbox.New(nil).Publish(t.Context(), tx, placedTopic.New(aggregate, placedOrder{n}))
+			return err
 		}))
 	}
 }
@@ -43,7 +44,7 @@ func recordPlaced(t *testing.T, env *meshtest.Env, consumer string, from mesh.Fr
 	t.Helper()
 	_, err := env.Pool.Exec(t.Context(), `create table if not exists heard (seq serial, consumer text, aggregate text, n int, published uuid)`)
 	requireNoError(t, err)
-	sub := outbox.Subscribe(env.Pool, consumer, placedTopic, from, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[placedOrder]) error {
+	sub := outbox.Handle(outbox.New(env.Pool), placedTopic.Subscriber(consumer, from), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[placedOrder]) error {
 		_, err := tx.Exec(ctx, `insert into heard values (default, $1, $2, $3, $4)`, d.Consumer, d.AggregateID, d.Data.N, d.PublishedID())
 		return err
 	})
@@ -126,8 +127,9 @@ func TestSubscriberFromNowGetsATransactionThatWasOpen(t *testing.T) {
 	stop()
 	env.Relay(outbox.RelayConfig{})
 	open := fixture.Begin(t, env.Pool)
-	requireNoError(t, outbox.Publish(ctx, open, placedTopic, "A", placedOrder{2}))
-	_, err := open.Exec(ctx, `update mesh.topic_event set created_at = created_at - interval '1 hour' where position is null`)
+	_, err := outbox.New(nil).Publish(ctx, open, placedTopic.New("A", placedOrder{2}))
+	requireNoError(t, err)
+	_, err = open.Exec(ctx, `update mesh.topic_event set created_at = created_at - interval '1 hour' where position is null`)
 	requireNoError(t, err)
 
 	recordPlaced(t, env, "mail", mesh.FromNow)
@@ -166,7 +168,7 @@ func TestLargestPublishedEventReachesTheLongestConsumer(t *testing.T) {
 	e.TraceID = "t-1"
 	fillToLimit(&e, 0)
 	requireNoError(t, pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-		_, err := outbox.PublishEvents(t.Context(), tx, e)
+		_, err := outbox.New(nil).Publish(t.Context(), tx, e)
 		return err
 	}))
 	meshtest.Await(t, "the whole payload", func() bool { return size.Load() == int64(len(e.Payload)) })
@@ -175,15 +177,17 @@ func TestLargestPublishedEventReachesTheLongestConsumer(t *testing.T) {
 func TestInvalidSubscribersAreRefusedAtStart(t *testing.T) {
 	t.Parallel()
 	_, nc := natstest.Start(t)
-	from := func(from mesh.From) mesh.Subscription { return mesh.Subscribe("mail", placedTopic, from, ignorePlaced) }
+	from := func(from mesh.From) mesh.Subscription {
+		return mesh.Handle(placedTopic.Subscriber("mail", from), ignorePlaced)
+	}
 	for want, subs := range map[string][]mesh.Subscription{
 		"There is no default":              {from(mesh.From{})},
 		"outside 1970 to 2199":             {from(mesh.FromTime(time.Time{}))},
 		"stats cannot subscribe":           {mesh.Tap("stats", from(mesh.FromNow))},
 		"set twice, to oldest and to now":  {from(mesh.FromOldest), from(mesh.FromNow)},
 		"subscribe to each type by name":   {mesh.Handle(mesh.Topic[[]byte]{Type: mesh.AnyType, Codec: mesh.Raw}.Subscriber("mail", mesh.FromNow), func(context.Context, mesh.Delivery[[]byte]) error { return nil })},
-		"is nil: give it a pool":           {outbox.SubscribeRaw(nil, "mail", "t", mesh.FromNow, fixture.Effect)},
-		"handler for mail order.placed is": {outbox.Subscribe(nil, "mail", placedTopic, mesh.FromNow, nil)},
+		"is nil: give it a pool":           {outbox.Handle(outbox.New(nil), mesh.Topic[[]byte]{Type: "t", Codec: mesh.Raw}.Subscriber("mail", mesh.FromNow), fixture.Effect)},
+		"handler for mail order.placed is": {outbox.Handle(outbox.New(nil), placedTopic.Subscriber("mail", mesh.FromNow), nil)},
 	} {
 		m, err := mesh.New(nc, mesh.Config{})
 		requireNoError(t, err)
@@ -199,10 +203,10 @@ func TestSubscriberIsNotRegisteredWithoutItsOrderedDurable(t *testing.T) {
 	env := meshtest.New(t)
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	requireNoError(t, err)
-	unordered, stop := env.Handle(mesh.On("mail", "other", ignorePlaced))
+	unordered, stop := env.Handle(mesh.Handle(mesh.Route[placedOrder]{Consumer: "mail", Type: "other"}, ignorePlaced))
 	meshtest.Await(t, "the durable", func() bool { list, _ := unordered.Durables(t.Context()); return len(list) == 1 })
 	stop()
-	sub := mesh.Subscribe("mail", placedTopic, mesh.FromOldest, ignorePlaced)
+	sub := mesh.Handle(placedTopic.Subscriber("mail", mesh.FromOldest), ignorePlaced)
 	sub.Ordered = true
 	m.Handle(sub)
 	if err := m.Run(t.Context()); err == nil {
@@ -228,7 +232,7 @@ func TestHandlersAddOnlyAbsentTypesAndRestoreThemAfterALostStore(t *testing.T) {
 	purged := subscribers.TypeReport{PurgedUntil: start}
 	requireNoError(t, store.PutReport(ctx, subscribers.Report{Source: "s", Name: "shop/mesh", Types: map[string]subscribers.TypeReport{"old": purged, "new": purged}}))
 	on := func(consumer, eventType string, from mesh.From) mesh.Subscription {
-		return mesh.Subscribe(consumer, mesh.Topic[placedOrder]{Type: eventType}, from, ignorePlaced)
+		return mesh.Handle(mesh.Topic[placedOrder]{Type: eventType}.Subscriber(consumer, from), ignorePlaced)
 	}
 	subs := []mesh.Subscription{on("mail", "known", mesh.FromOldest), on("mail", "removed", mesh.FromOldest), on("mail", "old", mesh.FromOldest), on("mail", "new", mesh.FromNow)}
 	for i := range 5 {
@@ -267,13 +271,16 @@ func TestSubscriberContinuesThePublishersTrace(t *testing.T) {
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
 	t.Cleanup(func() { provider.Shutdown(context.Background()) })
 	ctx, _ := provider.Tracer("test").Start(t.Context(), "request")
-	requireNoError(t, outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error { return outbox.Publish(ctx, tx, placedTopic, "O-1", placedOrder{1}) }))
+	requireNoError(t, outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
+		_, err := outbox.New(nil).Publish(ctx, tx, placedTopic.New("O-1", placedOrder{1}))
+		return err
+	}))
 	ended := spans.Ended()
 	if len(ended) != 1 || ended[0].Name() != "create order.placed" {
 		t.Fatalf("got spans %v, want one named after the topic", ended)
 	}
 	var parent atomic.Pointer[string]
-	env.Handle(mesh.Subscribe("mail", placedTopic, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[placedOrder]) error {
+	env.Handle(mesh.Handle(placedTopic.Subscriber("mail", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[placedOrder]) error {
 		parent.Store(&d.TraceParent)
 		return nil
 	}))

@@ -20,7 +20,7 @@ func TestMissingMigrationsAreNamedWithTheCommand(t *testing.T) {
 	t.Parallel()
 	ctx, pool, schema := t.Context(), pgtest.Pool(t, meshtest.Migrate), outbox.Schema("shop")
 	write := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		_, err := schema.Write(ctx, tx, meshtest.Event("orders"))
+		_, err := outbox.New(nil).WithSchema(schema).Write(ctx, tx, meshtest.Event("orders"))
 		return err
 	})
 	validate := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return schema.ValidateMigrations(ctx, tx.Conn()) })

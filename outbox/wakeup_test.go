@@ -28,8 +28,8 @@ func waysToWrite(t *testing.T, pool *pgxpool.Pool) map[string]func() error {
 	ctx, topic := t.Context(), mesh.Topic[int]{Type: "order.created", AggregateType: "order"}
 	db := stdlib.OpenDBFromPool(pool)
 	t.Cleanup(func() { db.Close() })
-	inTx := func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, meshtest.Event("orders"))
+	inTx := func(ctx context.Context, tx pgx.Tx) error {
+		_, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("orders"))
 		return err
 	}
 	bySQL := func(statement string) func() error {
@@ -39,16 +39,19 @@ func waysToWrite(t *testing.T, pool *pgxpool.Pool) map[string]func() error {
 		}
 	}
 	return map[string]func() error{
-		"Write": func() error { return pgx.BeginFunc(ctx, pool, inTx) },
-		"InTx":  func() error { return outbox.InTx(ctx, pool, inTx) },
+		"Write": func() error { return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return inTx(ctx, tx) }) },
+		"InTx":  func() error { return outbox.New(pool).InTx(ctx, inTx) },
 		"WriteMany": func() error {
 			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-				_, err := outbox.WriteMany(ctx, tx, []mesh.Event{meshtest.Event("orders"), meshtest.Event("orders")})
+				_, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("orders"), meshtest.Event("orders"))
 				return err
 			})
 		},
 		"Publish": func() error {
-			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return outbox.Publish(ctx, tx, topic, "O-1", 1) })
+			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+				_, err := outbox.New(nil).Publish(ctx, tx, topic.New("O-1", 1))
+				return err
+			})
 		},
 		"WriteSQL": func() error {
 			tx, err := db.BeginTx(ctx, &sql.TxOptions{})
@@ -56,7 +59,7 @@ func waysToWrite(t *testing.T, pool *pgxpool.Pool) map[string]func() error {
 				return err
 			}
 			defer tx.Rollback()
-			if _, err := outbox.WriteSQL(ctx, tx, meshtest.Event("orders")); err != nil {
+			if _, err := outbox.NewSQL(nil).Write(ctx, tx, meshtest.Event("orders")); err != nil {
 				return err
 			}
 			return tx.Commit()
@@ -279,13 +282,13 @@ func TestInTxWakesARelayThatFellAsleepMeanwhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.IdempotencyKey = "k"
-	err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-		if _, err := outbox.Write(t.Context(), tx, e); err != nil {
+	err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+		if _, err := outbox.New(nil).Write(t.Context(), tx, e); err != nil {
 			return err
 		}
 		exec(t, env, `update mesh.meta set relay_asleep = true`)
 		time.Sleep(outbox.AwakeFor)
-		_, err := outbox.Write(t.Context(), tx, e)
+		_, err := outbox.New(nil).Write(t.Context(), tx, e)
 		return err
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)

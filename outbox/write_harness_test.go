@@ -117,11 +117,7 @@ func openPgx(t *testing.T, cfg *pgxpool.Config) *way {
 type pgxWriter struct{ tx pgx.Tx }
 
 func (w pgxWriter) Write(ctx context.Context, s outbox.Schema, events ...mesh.Event) ([]outbox.Written, error) {
-	if len(events) == 1 {
-		one, err := s.Write(ctx, w.tx, events[0])
-		return []outbox.Written{one}, err
-	}
-	return s.WriteMany(ctx, w.tx, events)
+	return outbox.New(nil).WithSchema(s).Write(ctx, w.tx, events...)
 }
 
 func (w pgxWriter) Exec(ctx context.Context, sql string) error {
@@ -166,11 +162,7 @@ func sqlWay(t *testing.T, db *sql.DB) *way {
 type sqlWriter struct{ *sql.Tx }
 
 func (w sqlWriter) Write(ctx context.Context, s outbox.Schema, events ...mesh.Event) ([]outbox.Written, error) {
-	if len(events) == 1 {
-		one, err := s.WriteSQL(ctx, w.Tx, events[0])
-		return []outbox.Written{one}, err
-	}
-	return s.WriteManySQL(ctx, w.Tx, events)
+	return outbox.NewSQL(nil).WithSchema(s).Write(ctx, w.Tx, events...)
 }
 
 func (w sqlWriter) Exec(ctx context.Context, sql string) error {

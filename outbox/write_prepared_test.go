@@ -22,7 +22,7 @@ func TestWriteThatNotifiesNobodyCanBePrepared(t *testing.T) {
 	pg.Pool.Reset()
 	prepare := func(begin string) error {
 		return pgx.BeginTxFunc(t.Context(), pg.Pool, pgx.TxOptions{BeginQuery: begin, CommitQuery: `prepare transaction 'order'`}, func(tx pgx.Tx) error {
-			_, err := outbox.Write(t.Context(), tx, meshtest.Event("orders"))
+			_, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"))
 			return err
 		})
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 func writeOrders(ctx context.Context, tx pgx.Tx, n int) error {
-	_, err := outbox.WriteMany(ctx, tx, slices.Repeat([]mesh.Event{meshtest.Event("orders")}, n))
+	_, err := outbox.New(nil).Write(ctx, tx, slices.Repeat([]mesh.Event{meshtest.Event("orders")}, n)...)
 	return err
 }
 
@@ -58,7 +58,9 @@ func TestInTxWithWriteTakesTwoRoundTrips(t *testing.T) {
 		for _, c := range cases {
 			for range 2 { // the first run prepares the statements
 				trips.Store(0)
-				if err := outbox.InTx(ctx, pool, func(tx pgx.Tx) error { return errors.Join(c.first(tx), writeOrders(ctx, tx, c.events)) }); err != nil {
+				if err := outbox.New(pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
+					return errors.Join(c.first(tx), writeOrders(ctx, tx, c.events))
+				}); err != nil {
 					t.Fatalf("%v, %s: %v", mode, c.name, err)
 				}
 				written += c.events
@@ -90,7 +92,7 @@ func TestOnceTakesTwoRoundTripsBesideTheHandlers(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	pool, trips := pgtest.CountTrips(t, env.Pool.Config().ConnString(), pgx.QueryExecModeCacheStatement)
-	env.Handle(outbox.OnceRaw(pool, "orders", mesh.AnyType, fixture.Effect))
+	env.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	env.Relay(outbox.RelayConfig{})
 	var id string
 	n := int64(math.MaxInt64)
@@ -115,7 +117,7 @@ func TestInTxOnAConnectionCoversStatementsOnThatConnection(t *testing.T) {
 	}
 	defer conn.Release()
 	refused := errors.New("refused")
-	if err := outbox.InTx(ctx, conn.Conn(), func(pgx.Tx) error {
+	if err := outbox.New(conn.Conn()).InTx(ctx, func(context.Context, pgx.Tx) error {
 		if _, err := conn.Exec(ctx, `delete from mesh.meta`); err != nil {
 			return err
 		}
@@ -125,7 +127,7 @@ func TestInTxOnAConnectionCoversStatementsOnThatConnection(t *testing.T) {
 	}
 	trips.Store(0)
 	// Write needs the row that was deleted above.
-	if err := outbox.InTx(ctx, conn, func(tx pgx.Tx) error { return writeOrders(ctx, tx, 1) }); err != nil || trips.Load() != 3 {
+	if err := outbox.New(conn).InTx(ctx, func(_ context.Context, tx pgx.Tx) error { return writeOrders(ctx, tx, 1) }); err != nil || trips.Load() != 3 {
 		t.Errorf("%d round trips, want 3; error %v", trips.Load(), err)
 	}
 }
@@ -136,7 +138,7 @@ func TestInTxSucceedsWhileItsWakeUpIsBlocked(t *testing.T) {
 	ctx, env := t.Context(), meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	pool, _ := pgtest.CountTrips(t, env.Pool.Config().ConnString(), pgx.QueryExecModeCacheStatement)
 	migration, locked := fixture.Begin(t, env.Pool), make(chan error, 1)
-	err := outbox.InTx(ctx, pool, func(tx pgx.Tx) error {
+	err := outbox.New(pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 		err := writeOrders(ctx, tx, 1)
 		go func() { _, err := migration.Exec(ctx, `lock table mesh.meta`); locked <- err }()
 		meshtest.Await(t, "the migration to wait", func() bool {

@@ -256,11 +256,11 @@ func TestTraceIDIsTheExplicitOneElseTheContextsElseNew(t *testing.T) {
 		tx := fixture.Begin(t, pool)
 		e := meshtest.Event("orders")
 		e.TraceID = traceID
-		w, err := outbox.Write(ctx, tx, e)
+		w, err := outbox.New(nil).Write(ctx, tx, e)
 		if err != nil {
 			t.Fatal(err)
 		}
-		row, _, err := outbox.Get(ctx, tx, w.Row.ID)
+		row, _, err := outbox.Get(ctx, tx, w[0].Row.ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -317,8 +317,8 @@ func writersNotify(t *testing.T, w *way) {
 	}
 	owned := func(fail error) func() error {
 		return func() error {
-			err := outbox.InTx(t.Context(), pool, func(tx pgx.Tx) error {
-				_, err := outbox.Write(t.Context(), tx, meshtest.Event("orders"))
+			err := outbox.New(pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+				_, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"))
 				return errors.Join(err, fail)
 			})
 			if fail != nil && errors.Is(err, fail) {
@@ -327,7 +327,9 @@ func writersNotify(t *testing.T, w *way) {
 			return err
 		}
 	}
-	empty := func() error { return outbox.InTx(t.Context(), pool, func(pgx.Tx) error { return nil }) }
+	empty := func() error {
+		return outbox.New(pool).InTx(t.Context(), func(context.Context, pgx.Tx) error { return nil })
+	}
 	for _, c := range []struct {
 		name   string
 		asleep bool
@@ -369,24 +371,27 @@ func TestSchemaIsASetting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := billing.Write(t.Context(), tx, meshtest.Event("orders"))
+	w, err := outbox.New(nil).WithSchema(billing).Write(t.Context(), tx, meshtest.Event("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if row, _, err := billing.Get(t.Context(), conn, w.Row.ID); err != nil || row.Seq != w.Row.Seq {
+	if row, _, err := billing.Get(t.Context(), conn, w[0].Row.ID); err != nil || row.Seq != w[0].Row.Seq {
 		t.Errorf("Get returned %+v, %v; want the written row", row, err)
 	}
 	for _, bad := range []outbox.Schema{"", "Mesh", `m"; drop table x; --`, "pg_mesh", "1a", outbox.Schema(strings.Repeat("a", 49))} {
 		if err := bad.Migrate(t.Context(), conn); err == nil {
 			t.Errorf("schema %q was accepted", string(bad))
 		}
-		if _, err := bad.Write(t.Context(), nil, meshtest.Event("orders")); err == nil {
+		if bad == "" { // a client takes it for the default
+			continue
+		}
+		if _, err := outbox.New(nil).WithSchema(bad).Write(t.Context(), nil, meshtest.Event("orders")); err == nil {
 			t.Errorf("schema %q was accepted", string(bad))
 		}
-		if _, err := bad.WriteSQL(t.Context(), nil, meshtest.Event("orders")); err == nil {
+		if _, err := outbox.NewSQL(nil).WithSchema(bad).Write(t.Context(), nil, meshtest.Event("orders")); err == nil {
 			t.Errorf("schema %q was accepted", string(bad))
 		}
 	}

@@ -70,22 +70,22 @@ func TestOpenTransactionAboveAllThatEndedIsRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer late.Rollback(context.Background())
-		first, err := outbox.Write(t.Context(), late, meshtest.Event("orders"))
+		first, err := outbox.New(nil).Write(t.Context(), late, meshtest.Event("orders"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		second, err := outbox.Write(t.Context(), early, meshtest.Event("orders"))
+		second, err := outbox.New(nil).Write(t.Context(), early, meshtest.Event("orders"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := early.Commit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		env.AwaitStatus(second.Row.ID, outbox.StatusDispatched)
+		env.AwaitStatus(second[0].Row.ID, outbox.StatusDispatched)
 		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched) // with looks into the gap
 		if err := late.Commit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		env.AwaitStatus(first.Row.ID, outbox.StatusDispatched)
+		env.AwaitStatus(first[0].Row.ID, outbox.StatusDispatched)
 	}
 }

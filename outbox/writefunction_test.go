@@ -27,8 +27,11 @@ type writeResult struct {
 }
 
 func writeInGo(ctx context.Context, tx pgx.Tx, e mesh.Event) (writeResult, error) {
-	w, err := outbox.Write(ctx, tx, e)
-	return writeResult{w.Row.ID, w.Existed, w.Differs}, err
+	w, err := outbox.New(nil).Write(ctx, tx, e)
+	if len(w) == 0 {
+		return writeResult{}, err
+	}
+	return writeResult{w[0].Row.ID, w[0].Existed, w[0].Differs}, err
 }
 
 func writeByFunction(ctx context.Context, tx pgx.Tx, e mesh.Event) (r writeResult, err error) {

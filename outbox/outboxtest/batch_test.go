@@ -22,7 +22,8 @@ func TestSettleWaitsForBatchesWithoutTheirDelay(t *testing.T) {
 	placed, billed := mesh.Topic[int]{Type: "placed", AggregateType: "order"}, mesh.Topic[int]{Type: "billed", AggregateType: "order"}
 	sub := outbox.HandleBatch(outbox.New(env.Pool), placed.Subscriber("billing", mesh.FromOldest), func(_ context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 		for _, d := range b {
-			d.Fail(outbox.Publish(d.Context(), tx, billed, d.AggregateID, d.Data))
+			_, err := outbox.New(nil).Publish(d.Context(), tx, billed.New(d.AggregateID, d.Data))
+			d.Fail(err)
 			if d.Data == 0 {
 				d.Fail(errors.New("nothing to bill"))
 			}

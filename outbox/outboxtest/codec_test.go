@@ -61,7 +61,7 @@ func TestCodecCarriesPayloadsFromEveryWriterToEveryHandler(t *testing.T) {
 		return nil
 	}
 	seeOnce := func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[*note]) error { return see(ctx, d) }
-	env.Handle(outbox.Subscribe(env.Pool, "a", noted, mesh.FromOldest, seeOnce), mesh.Subscribe("b", noted, mesh.FromOldest, see),
+	env.Handle(outbox.Handle(outbox.New(env.Pool), noted.Subscriber("a", mesh.FromOldest), seeOnce), mesh.Handle(noted.Subscriber("b", mesh.FromOldest), see),
 		outbox.Handle(outbox.New(env.Pool), noted.For("c"), seeOnce), mesh.Handle(noted.For("d"), see))
 	outboxtest.Publish(env, noted, "O-1", &note{"published"})
 	outboxtest.Publish(env, noted, "O-2", &note{})
@@ -99,7 +99,7 @@ func TestAnotherContentTypeIsADeadLetterThatNamesBoth(t *testing.T) {
 	accept := func(context.Context, mesh.Delivery[*note]) error { return nil }
 	upcast := mesh.Handle(noted.For("upcast"), accept)
 	upcast.Payloads.Upcast = func(_ string, b []byte) ([]byte, error) { return append([]byte("\x00\xff"), b...), nil }
-	env.Handle(mesh.Handle(noted.For("codec"), accept), mesh.Handle(mesh.Topic[*note]{Type: noted.Type}.For("json"), accept), mesh.On("on", noted.Type, accept), upcast)
+	env.Handle(mesh.Handle(noted.For("codec"), accept), mesh.Handle(mesh.Topic[*note]{Type: noted.Type}.For("json"), accept), mesh.Handle(mesh.Route[*note]{Consumer: "on", Type: noted.Type}, accept), upcast)
 	for _, c := range []struct{ consumer, contentType, payload, want string }{
 		{"codec", "", "{}", "content type is application/json, but the topic's codec reads application/x-note"},
 		{"codec", "application/x-note", "x", "no prefix"},
@@ -131,8 +131,7 @@ func TestMistakesWithACodecAreNamed(t *testing.T) {
 		return m.Run(t.Context())
 	}
 	encode := func(c *mesh.Codec, data *note) error {
-		_, err := mesh.Topic[*note]{Type: "noted", Codec: c}.Event("1", data)
-		return err
+		return mesh.Topic[*note]{Type: "noted", Codec: c}.New("1", data).PayloadErr
 	}
 	strict := mesh.Handle(noted.For("a"), func(context.Context, mesh.Delivery[*note]) error { return nil })
 	strict.Payloads.RequireFields = true

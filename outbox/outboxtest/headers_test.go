@@ -197,7 +197,7 @@ func TestWrongSettingsOfAClientAreRefused(t *testing.T) {
 		return m.Run(ctx)
 	}
 	write := func(ctx context.Context, box outbox.Client[pgx.Tx]) error {
-		return outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+		return outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 			_, err := box.Write(ctx, tx, numbers("reader").New("1", 0))
 			return err
 		})

@@ -50,8 +50,8 @@ func TestSettleWaitsForRetriesTapsAndTheirEvents(t *testing.T) {
 		if d.Attempt < 5 {
 			return errors.New("not yet")
 		}
-		return outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
-			_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "asked", AggregateType: "order", AggregateID: "7", Payload: []byte(`[7]`)})
+		return outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
+			_, err := outbox.New(nil).Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "asked", AggregateType: "order", AggregateID: "7", Payload: []byte(`[7]`)})
 			return err
 		})
 	})))

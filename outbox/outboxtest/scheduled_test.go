@@ -40,7 +40,7 @@ func TestSettleWaitsForDueEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tx.Rollback(context.Background())
-	if _, err := outbox.Write(t.Context(), tx, mesh.Event{ID: id, Consumer: "mail", Type: "due", AggregateType: "a", AggregateID: "1", Payload: []byte("1")}); err != nil {
+	if _, err := outbox.New(nil).Write(t.Context(), tx, mesh.Event{ID: id, Consumer: "mail", Type: "due", AggregateType: "a", AggregateID: "1", Payload: []byte("1")}); err != nil {
 		t.Fatal(err)
 	}
 	if err := outbox.DefaultSchema.Reschedule(t.Context(), env.Pool, id, past); err != nil {

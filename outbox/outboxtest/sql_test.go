@@ -27,7 +27,7 @@ func TestSQLFormsRunOnTheEnvsDB(t *testing.T) {
 		if first, err := saga.BarrierSQL(ctx, tx, key, saga.Forward); !first {
 			return errors.Join(errors.New("the barrier remembers a call that was rolled back"), err)
 		}
-		if _, err := command.EnqueueSQL(ctx, tx, refund); err != nil || d.Attempt > 1 {
+		if _, err := command.Write(ctx, outbox.NewSQL(nil), tx, refund); err != nil || d.Attempt > 1 {
 			return err
 		}
 		return errors.New("not yet")
@@ -36,7 +36,8 @@ func TestSQLFormsRunOnTheEnvsDB(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(outbox.PublishSQL(t.Context(), tx, placed, "1", 7), tx.Commit()); err != nil {
+	_, err = outbox.NewSQL(nil).Publish(t.Context(), tx, placed.New("1", 7))
+	if err := errors.Join(err, tx.Commit()); err != nil {
 		t.Fatal(err)
 	}
 	env.Settle()

@@ -22,7 +22,8 @@ func TestSettleWaitsForSubscribersAndWhatTheyPublish(t *testing.T) {
 	env := outboxtest.New(spy, outboxtest.Config{Schema: "shop"})
 	placed, billed := mesh.Topic[int]{Type: "placed", AggregateType: "order"}, mesh.Topic[int]{Type: "billed", AggregateType: "order"}
 	env.Handle(outbox.Handle(outbox.New(env.Pool).WithSchema(env.Schema), placed.Subscriber("billing", mesh.FromNow), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
-		return outbox.PublishIn(ctx, env.Schema, tx, billed, d.AggregateID, 2*d.Data)
+		_, err := outbox.New(nil).WithSchema(env.Schema).Publish(ctx, tx, billed.New(d.AggregateID, 2*d.Data))
+		return err
 	}))
 	id := outboxtest.Publish(env, placed, "O-1", 21)
 	env.Settle()
@@ -34,7 +35,7 @@ func TestSettleWaitsForSubscribersAndWhatTheyPublish(t *testing.T) {
 	spy.Fails("billed (order O-1)", func() { env.RequirePublished(1, "shipped") })
 	spy.Fails("mail has no copy", func() { env.Copy(bill.ID, "mail") })
 
-	env.Handle(mesh.Subscribe("mail", billed, mesh.FromOldest, func(context.Context, mesh.Delivery[int]) error { return mesh.Permanent(errors.New("no address")) }))
+	env.Handle(mesh.Handle(billed.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error { return mesh.Permanent(errors.New("no address")) }))
 	env.Settle()
 	env.RequireExhausted(env.Copy(bill.ID, "mail"), "no address")
 

@@ -20,7 +20,7 @@ func TestCopyKeepsItsPositionInEditsAndRebuilds(t *testing.T) {
 	e := newEnv(t)
 	e.relay()
 	got := make(chan mesh.Event, 10)
-	e.Handle(mesh.Subscribe("loyalty", placed, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[int]) error {
+	e.Handle(mesh.Handle(placed.Subscriber("loyalty", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[int]) error {
 		got <- d.Event
 		return mesh.Permanent(errors.New("a bad payload"))
 	}))
@@ -70,7 +70,8 @@ func TestStartLeavesOutWhatWaitedForARelayIfPostgresTracksCommits(t *testing.T) 
 	open, err := e.Pool.Begin(t.Context())
 	e.check(err)
 	defer open.Rollback(t.Context())
-	e.check(outbox.Publish(t.Context(), open, placed, "0", 4))
+	_, err = outbox.New(nil).Publish(t.Context(), open, placed.New("0", 4))
+	e.check(err)
 	m, _ := e.Handle(e.loyalty(mesh.FromTime(time.Now())))
 	e.check(m.WaitStarted(t.Context()))
 	e.check(open.Commit(t.Context()))

@@ -75,7 +75,7 @@ func (e *env) publish(first, last int) {
 	ctx := e.t.Context()
 	e.check(pgx.BeginFunc(ctx, e.Pool, func(tx pgx.Tx) (err error) {
 		for n := first; n <= last && err == nil; n++ {
-			err = outbox.Publish(ctx, tx, placed, fmt.Sprint(n/100), n)
+			_, err = outbox.New(nil).Publish(ctx, tx, placed.New(fmt.Sprint(n/100), n))
 		}
 		return err
 	}))
@@ -83,7 +83,7 @@ func (e *env) publish(first, last int) {
 
 // loyalty is an ordered transactional handler that fills the read model. It calls before first, if given.
 func (e *env) loyalty(from mesh.From, before ...func(n int)) mesh.Subscription {
-	sub := outbox.Subscribe(e.Pool, "loyalty", placed, from, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+	sub := outbox.Handle(outbox.New(e.Pool), placed.Subscriber("loyalty", from), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 		for _, fn := range before {
 			fn(d.Data)
 		}

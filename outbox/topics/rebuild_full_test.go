@@ -132,7 +132,7 @@ func TestRebuildOutlastsARelayThatDiesWhileSkipping(t *testing.T) {
 	stop := e.relay()
 	var broken atomic.Bool
 	broken.Store(true)
-	sub := outbox.Subscribe(e.Pool, "loyalty", placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+	sub := outbox.Handle(outbox.New(e.Pool), placed.Subscriber("loyalty", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 		if d.Data == 10 && broken.Load() {
 			return mesh.Permanent(errors.New("broken"))
 		}

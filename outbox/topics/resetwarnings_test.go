@@ -52,7 +52,7 @@ func TestResetIsRefusedWhileProcessesHandleDifferentTypes(t *testing.T) {
 	t.Parallel()
 	e, _ := filled(t, plainReset)
 	paid := mesh.Topic[int]{Type: "order.paid", AggregateType: "order"}
-	e.serve(e.onReset(), outbox.Subscribe(e.Pool, "loyalty", paid, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+	e.serve(e.onReset(), outbox.Handle(outbox.New(e.Pool), paid.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
 	_, err := e.rebuild(topics.RebuildOptions{Reset: true, Force: true})
 	expectRefusal(t, err, "different types")
 }
@@ -113,7 +113,7 @@ func TestResetAfterASkipNeedsForce(t *testing.T) {
 			t.Parallel()
 			e, ctx := newEnv(t), t.Context()
 			e.relay()
-			e.serve(e.onReset(), outbox.Subscribe(e.Pool, "loyalty", placed, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error {
+			e.serve(e.onReset(), outbox.Handle(outbox.New(e.Pool), placed.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error {
 				return mesh.Permanent(errors.New("bogus"))
 			}))
 			e.publish(1, 1)
@@ -200,7 +200,10 @@ func TestResetOfHandlersThatPublishNeedsForce(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			e := newEnv(t)
-			publish := func(ctx context.Context, tx pgx.Tx) error { return outbox.Publish(ctx, tx, derived, "0", 1) }
+			publish := func(ctx context.Context, tx pgx.Tx) error {
+				_, err := outbox.New(nil).Publish(ctx, tx, derived.New("0", 1))
+				return err
+			}
 			box, route := outbox.New(e.Pool), placed.Subscriber("loyalty", mesh.FromOldest)
 			sub := outbox.Handle(box, route, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
 				switch kind {

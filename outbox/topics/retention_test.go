@@ -24,7 +24,7 @@ func (e *env) declare(retention time.Duration) {
 	e.t.Helper()
 	topic := placed
 	topic.Retention = retention
-	m, stop := e.Handle(mesh.Subscribe("loyalty", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[int]) error { return nil }))
+	m, stop := e.Handle(mesh.Handle(topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error { return nil }))
 	e.check(m.WaitStarted(e.t.Context()))
 	stop()
 }

@@ -181,7 +181,7 @@ func TestPublishedEventsFollowInOrderAfterAnOutage(t *testing.T) {
 			for i := 0; i < 10*count && err == nil; i++ {
 				aggregate := fmt.Sprint("a", i%10)
 				e.written[aggregate]++
-				err = outbox.Publish(t.Context(), tx, topic, aggregate, e.written[aggregate])
+				_, err = outbox.New(nil).Publish(t.Context(), tx, topic.New(aggregate, e.written[aggregate]))
 			}
 			return err
 		}))
@@ -189,7 +189,7 @@ func TestPublishedEventsFollowInOrderAfterAnOutage(t *testing.T) {
 	e.setFails(func(string, int) error { return errDown })
 	publish(5) // history
 	e.relay()
-	e.Handle(holding(mesh.Subscribe("ledger", topic, mesh.FromOldest, e.book)))
+	e.Handle(holding(mesh.Handle(topic.Subscriber("ledger", mesh.FromOldest), e.book)))
 	e.awaitRows(exhausted, 10)
 	publish(5)
 	e.awaitRows(held, 90)
@@ -390,7 +390,7 @@ func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {
 			})
 			var mu sync.Mutex
 			tapped := map[string][]int{}
-			tap := mesh.Tap("stats", mesh.On("ledger", mesh.AnyType, func(_ context.Context, d mesh.Delivery[int]) error {
+			tap := mesh.Tap("stats", mesh.Handle(mesh.Route[int]{Consumer: "ledger", Type: mesh.AnyType}, func(_ context.Context, d mesh.Delivery[int]) error {
 				mu.Lock()
 				defer mu.Unlock()
 				tapped[d.AggregateID] = append(tapped[d.AggregateID], d.Data)

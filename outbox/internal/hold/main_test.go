@@ -56,7 +56,7 @@ func (e *env) must(err error) {
 }
 
 func (e *env) subscription() mesh.Subscription {
-	return holding(mesh.On("ledger", mesh.AnyType, e.book))
+	return holding(mesh.Handle(mesh.Route[int]{Consumer: "ledger", Type: mesh.AnyType}, e.book))
 }
 
 func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
@@ -76,7 +76,7 @@ func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
 func holding(s mesh.Subscription) mesh.Subscription {
 	s.Ordered = true
 	s.HoldOnFailure = true
-	s.MaxRetries = 2
+	s.MaxAttempts = 2
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 5 * time.Millisecond}
 	return s
 }

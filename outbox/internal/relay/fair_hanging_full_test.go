@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +17,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/compat"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
@@ -196,16 +194,14 @@ func TestOnlyTheDefaultsKeepSlotsFromALoneTenant(t *testing.T) {
 
 func TestSlowPollsThatPostponeAreFailuresOnlyWithDefaults(t *testing.T) {
 	for name, c := range map[string]struct {
-		release, variable string
-		slots             int64
+		release string
+		slots   int64
 	}{
 		"plain":    {slots: 16},
 		"defaults": {release: "0.7", slots: 8},
-		"variable": {variable: "0.7", slots: 8},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inShop(t, func(s *shop) {
-				s.must(os.Setenv(compat.Variable, c.variable)) // on fake time, the test has a process of its own
 				g := &gateway{shop: s}
 				s.Mesh.Defaults.Release = c.release
 				g.serve(mesh.Handle(placed.For("billing"), func(ctx context.Context, d mesh.Delivery[int]) error {

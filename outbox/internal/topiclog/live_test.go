@@ -3,6 +3,7 @@
 package topiclog_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -26,11 +27,14 @@ func TestEveryFormOfPublishNotifiesTheLog(t *testing.T) {
 	}
 	defer listener.Close(ctx)
 	e.exec(listener, `listen mesh_outbox`)
-	publish := func(tx pgx.Tx) error { return outbox.Publish(ctx, tx, topicA, "O-1", 1) }
+	publish := func(ctx context.Context, tx pgx.Tx) error {
+		_, err := outbox.New(nil).Publish(ctx, tx, topicA.New("O-1", 1))
+		return err
+	}
 	for name, form := range map[string]func() error{
-		"Publish":                func() error { return pgx.BeginFunc(ctx, e.Pool, publish) },
-		"InTx":                   func() error { return outbox.InTx(ctx, e.Pool, publish) },
-		"InTx on a wrapped pool": func() error { return outbox.InTx(ctx, struct{ outbox.Beginner }{e.Pool}, publish) },
+		"Publish":                func() error { return pgx.BeginFunc(ctx, e.Pool, func(tx pgx.Tx) error { return publish(ctx, tx) }) },
+		"InTx":                   func() error { return outbox.New(e.Pool).InTx(ctx, publish) },
+		"InTx on a wrapped pool": func() error { return outbox.New(struct{ outbox.Beginner }{e.Pool}).InTx(ctx, publish) },
 	} {
 		if err := form(); err != nil {
 			t.Fatal(err)

@@ -152,7 +152,7 @@ type journal struct {
 // on returns an ordered subscription's handlers.
 func (j *journal) on(consumer string, types ...string) (subs []mesh.Subscription) {
 	for _, eventType := range types {
-		sub := mesh.On(consumer, eventType, func(_ context.Context, d mesh.Delivery[int]) error {
+		sub := mesh.Handle(mesh.Route[int]{Consumer: consumer, Type: eventType}, func(_ context.Context, d mesh.Delivery[int]) error {
 			j.mu.Lock()
 			defer j.mu.Unlock()
 			j.got = append(j.got, d.Data)

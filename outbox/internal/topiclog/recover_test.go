@@ -94,7 +94,7 @@ func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T)
 	p.subscribe("once", oldest, "a")
 	p.rebuild("rebuilt")
 	var failed atomic.Bool
-	once := outbox.Once(p.Pool, "once", "a", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+	once := outbox.Handle(outbox.New(p.Pool), mesh.Route[int]{Consumer: "once", Type: "a"}, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 		if d.Data == 50 && !failed.Swap(true) { // so that a record holds its success
 			return errors.New("not yet")
 		}

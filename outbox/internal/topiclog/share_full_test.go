@@ -62,7 +62,7 @@ func (e *env) operator() outbox.Operator { return outbox.Operator{DB: e.Pool, Me
 func TestOnlyAHandledCopyGivesUpItsPayload(t *testing.T) {
 	e, ctx := newSharingEnv(t), t.Context()
 	e.relay()
-	e.Handle(mesh.On("mail", "placed", func(_ context.Context, d mesh.Delivery[int]) error {
+	e.Handle(mesh.Handle(mesh.Route[int]{Consumer: "mail", Type: "placed"}, func(_ context.Context, d mesh.Delivery[int]) error {
 		switch {
 		case d.Data == 2 && d.Attempt == 1:
 			return mesh.RetryAfter(time.Millisecond, errors.New("not yet"))
@@ -158,7 +158,7 @@ func TestLargeSharedPayloadsAreSentAgainWhole(t *testing.T) {
 	const events, size = 40, 500_000
 	var whole, failing atomic.Int64
 	e.relay()
-	e.Handle(mesh.OnRaw("mail", "placed", func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	e.Handle(mesh.Handle(mesh.RawRoute("mail", "placed"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if len(d.Data) == size {
 			whole.Add(1)
 		}

@@ -299,7 +299,7 @@ func TestBacklogStarvesNobody(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("late"))[0].Row.ID, outbox.StatusDispatched)
 	waiting := env.Write(fixture.Events("back", 10)...)
 	slow := fixture.Begin(t, env.Pool)
-	lateRow, err := outbox.Write(t.Context(), slow, meshtest.Event("late"))
+	lateRow, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("late"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -318,7 +318,7 @@ func TestBacklogStarvesNobody(t *testing.T) {
 	env.Handle(back.On("back"))
 	meshtest.Await(t, "the others to be served", func() bool {
 		ahead()
-		return late.Has(lateRow.Row.ID) && back.Count() == len(waiting)
+		return late.Has(lateRow[0].Row.ID) && back.Count() == len(waiting)
 	})
 }
 

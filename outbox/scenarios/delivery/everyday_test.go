@@ -23,14 +23,17 @@ func TestNewEventsCauseNoScanForReplays(t *testing.T) {
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		var transactions transactionCounter
 		env, handled := restingRelay(t, func(c *pgx.ConnConfig) { c.Tracer = &transactions })
-		for name, send := range map[string]func(pgx.Tx) error{
-			"Write":   func(tx pgx.Tx) error { return writeOrder(t.Context(), tx) },
-			"Publish": func(tx pgx.Tx) error { return outbox.Publish(t.Context(), tx, createdOrders, "O-1", 1) },
+		for name, send := range map[string]func(context.Context, pgx.Tx) error{
+			"Write": writeOrder,
+			"Publish": func(ctx context.Context, tx pgx.Tx) error {
+				_, err := outbox.New(nil).Publish(ctx, tx, createdOrders.New("O-1", 1))
+				return err
+			},
 		} {
 			counted := make(chan map[string]int)
 			go func() { counted <- transactions.during(3 * time.Second) }()
 			for range 50 {
-				if err := outbox.InTx(t.Context(), env.Pool, send); err != nil {
+				if err := outbox.New(env.Pool).InTx(t.Context(), send); err != nil {
 					t.Fatal(err)
 				}
 				<-handled
@@ -52,7 +55,7 @@ func TestNewEventsCauseNoScanForReplays(t *testing.T) {
 var createdOrders = mesh.Topic[int]{Type: "order.created", AggregateType: "order"}
 
 func writeOrder(ctx context.Context, tx pgx.Tx) error {
-	_, err := outbox.Write(ctx, tx, createdOrders.For("orders").New("O-1", 1))
+	_, err := outbox.New(nil).Write(ctx, tx, createdOrders.For("orders").New("O-1", 1))
 	return err
 }
 
@@ -62,7 +65,7 @@ func TestReplayThatCommitsWithAnEventIsSentAtOnce(t *testing.T) {
 		env, handled := restingRelay(t, func(*pgx.ConnConfig) {})
 		for generation := 1; generation <= 5; generation++ {
 			began := time.Now()
-			err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+			err := outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 				_, err := tx.Exec(t.Context(), `update mesh.outbox set status = 'pending', tracked_status = 'replay', generation = $1
 					where seq = 1 and pg_notify('mesh_outbox', '') is not null`, generation)
 				if err != nil {

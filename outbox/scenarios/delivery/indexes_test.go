@@ -39,7 +39,7 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 		}
 		return nil
 	})
-	sub.MaxRetries = 1
+	sub.MaxAttempts = 1
 	sub.Backoff = mesh.Backoff{Base: 10 * time.Millisecond, Cap: 10 * time.Millisecond}
 	m, stopHandlers := env.Handle(sub)
 	bad, nobodys := meshtest.Event("orders"), meshtest.Event("absent")
@@ -49,13 +49,13 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	late, err := outbox.Write(t.Context(), held, meshtest.Event("orders"))
+	late, err := outbox.New(nil).Write(t.Context(), held, meshtest.Event("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 20 {
 		err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-			if _, err := outbox.Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
+			if _, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
 				return err
 			}
 			return no
@@ -68,7 +68,7 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	if err := held.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	env.AwaitStatus(late.Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(late[0].Row.ID, outbox.StatusDispatched)
 	env.AwaitStatus(written[0].Row.ID, outbox.StatusFailed)
 	operator := outbox.Operator{DB: env.Pool, Mesh: m}
 	meshtest.Await(t, "the event to fail again after a replay", func() bool {

@@ -52,7 +52,7 @@ func (w *serialWriter) write(ctx context.Context, aggregate int, n int64) error 
 				ev := meshtest.Event("orders")
 				ev.AggregateID = fmt.Sprint("o-", aggregate)
 				ev.Payload = fmt.Appendf(nil, `%d`, first+i)
-				if _, err := outbox.Write(ctx, tx, ev); err != nil {
+				if _, err := outbox.New(nil).Write(ctx, tx, ev); err != nil {
 					return err
 				}
 			}
@@ -205,7 +205,7 @@ func testLateRows(t *testing.T, s *fixture.Sink, subs ...mesh.Subscription) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := outbox.Write(t.Context(), late, numbered(aggregate, 0)); err != nil {
+		if _, err := outbox.New(nil).Write(t.Context(), late, numbered(aggregate, 0)); err != nil {
 			t.Fatal(err)
 		}
 		other := env.Write(numbered(fmt.Sprint("other-", round), 0))[0].Row.ID

@@ -27,10 +27,10 @@ func writeUntil(ctx context.Context, t *testing.T, env *meshtest.Env) (committed
 			return committed
 		case <-tick.C:
 		}
-		err := outbox.InTx(context.WithoutCancel(ctx), env.Pool, func(tx pgx.Tx) error {
+		err := outbox.New(env.Pool).InTx(context.WithoutCancel(ctx), func(_ context.Context, tx pgx.Tx) error {
 			e := meshtest.Event("orders")
 			e.IdempotencyKey = fmt.Sprintf("soak:%d", i)
-			if _, err := outbox.Write(ctx, tx, e); err != nil {
+			if _, err := outbox.New(nil).Write(ctx, tx, e); err != nil {
 				return err
 			}
 			if i%10 == 0 {
@@ -54,7 +54,7 @@ func TestSoakTransactionHeldOpenElsewhereFor30Seconds(t *testing.T) {
 		t.Fatal(err)
 	}
 	slow := fixture.Begin(t, env.Pool)
-	held, err := outbox.Write(t.Context(), slow, meshtest.Event("orders"))
+	held, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestSoakTransactionHeldOpenElsewhereFor30Seconds(t *testing.T) {
 	if err := slow.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	env.AwaitStatus(held.Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(held[0].Row.ID, outbox.StatusDispatched)
 	if s.Count() != committed+1 || len(s.Twice()) > 0 {
 		t.Errorf("committed %d, handled %d, twice %v", committed+1, s.Count(), s.Twice())
 	}

@@ -52,11 +52,17 @@ func TestErrorOfAPreparedStatementBehindAPoolerNamesTheSetting(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	url := pgtest.Bouncer(t, env.Pool.Config().ConnString(), 1)
-	write := func(tx pgx.Tx) error { _, err := outbox.Write(t.Context(), tx, meshtest.Event("orders")); return err }
+	write := func(tx pgx.Tx) error {
+		_, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"))
+		return err
+	}
 	for name, work := range map[string]func(*pgxpool.Pool) error{
 		"Write": func(db *pgxpool.Pool) error { return pgx.BeginFunc(t.Context(), db, write) },
 		"InTx": func(db *pgxpool.Pool) error {
-			return outbox.InTx(t.Context(), db, func(tx pgx.Tx) error { _, err := tx.Exec(t.Context(), `select $1::int`, 1); return err })
+			return outbox.New(db).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+				_, err := tx.Exec(t.Context(), `select $1::int`, 1)
+				return err
+			})
 		},
 		"a read": func(db *pgxpool.Pool) error { _, err := outbox.DefaultSchema.State(t.Context(), db); return err },
 	} {
@@ -79,7 +85,7 @@ func TestStartWarnsIfOnceHandlersCanTakeEveryConnection(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t) // its pool has 16 connections
 	once := func(consumer string, concurrency int) mesh.Subscription {
-		s := outbox.OnceRaw(env.Pool, consumer, mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
+		s := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
 		s.Concurrency = concurrency
 		return s
 	}
@@ -90,7 +96,7 @@ func TestStartWarnsIfOnceHandlersCanTakeEveryConnection(t *testing.T) {
 	defer db.Close()
 	db.SetMaxOpenConns(4)
 	viaSQL := func(db *sql.DB) mesh.Subscription {
-		return outbox.OnceSQL(db, "orders", mesh.AnyType, func(context.Context, *sql.Tx, mesh.Delivery[any]) error { return nil })
+		return outbox.Handle(outbox.NewSQL(db), mesh.Route[any]{Consumer: "orders", Type: mesh.AnyType}, func(context.Context, *sql.Tx, mesh.Delivery[any]) error { return nil })
 	}
 	onThePool := stdlib.OpenDBFromPool(env.Pool)
 	defer onThePool.Close()

@@ -49,11 +49,11 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 	var runs atomic.Int64
 	var failing atomic.Bool
 	failing.Store(true)
-	once := fixture.QuickRetries(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	once := fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		if err := fixture.Effect(ctx, tx, d); err != nil {
 			return err
 		}
-		if _, err := outbox.Write(ctx, tx, meshtest.Event("bills")); err != nil {
+		if _, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("bills")); err != nil {
 			return err
 		}
 		if runs.Add(1)%10 == 0 && d.Attempt == 1 { // or one event may be the tenth until it is exhausted
@@ -96,7 +96,7 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 				return err
 			}
 			defer tx.Rollback()
-			if _, err := outbox.WriteSQL(t.Context(), tx, e); err != nil {
+			if _, err := outbox.NewSQL(nil).Write(t.Context(), tx, e); err != nil {
 				return err
 			}
 			return tx.Commit()
@@ -106,8 +106,8 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 		viaSQL(std), viaSQL(pq),
 		func(e mesh.Event) error { return fixture.Write(t.Context(), env.Pool, e) },
 		func(e mesh.Event) error {
-			return outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-				w, err := outbox.WriteMany(t.Context(), tx, []mesh.Event{e})
+			return outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+				w, err := outbox.New(nil).Write(t.Context(), tx, e)
 				if err == nil && w[0].Differs {
 					err = fmt.Errorf("differs: %+v", w[0])
 				}

@@ -33,19 +33,19 @@ func TestMeshWorksWhateverFormatsTheDatabaseSets(t *testing.T) {
 			chain(t, env, env.Pool.Config().ConnString(), mode)
 
 			err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-				w, err := outbox.Write(t.Context(), tx, meshtest.Event("bills"))
+				w, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("bills"))
 				if err != nil {
 					return err
 				}
-				row, _, err := outbox.Get(t.Context(), tx, w.Row.ID)
+				row, _, err := outbox.Get(t.Context(), tx, w[0].Row.ID)
 				if err != nil {
 					return err
 				}
 				var style string
 				var exact bool
-				err = tx.QueryRow(t.Context(), `select current_setting('datestyle'), now() = $1 and now() = $2`, w.Row.CreatedAt, row.CreatedAt).Scan(&style, &exact)
+				err = tx.QueryRow(t.Context(), `select current_setting('datestyle'), now() = $1 and now() = $2`, w[0].Row.CreatedAt, row.CreatedAt).Scan(&style, &exact)
 				if style != "German, DMY" || !exact {
-					t.Errorf("the writer's datestyle is %q; created at %s, read as %s", style, w.Row.CreatedAt, row.CreatedAt)
+					t.Errorf("the writer's datestyle is %q; created at %s, read as %s", style, w[0].Row.CreatedAt, row.CreatedAt)
 				}
 				return err
 			})
@@ -67,8 +67,8 @@ func TestRelayAndInTxLeaveReadOnlyConnections(t *testing.T) {
 	relay.Log = zerolog.New(&log)
 	relay.Relay(outbox.RelayConfig{})
 	write := func() error {
-		return outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-			_, err := outbox.Write(t.Context(), tx, meshtest.Event("orders"))
+		return outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
+			_, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"))
 			return err
 		})
 	}

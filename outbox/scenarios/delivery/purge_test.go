@@ -234,11 +234,11 @@ func TestPurgeWhileWritersWrite(t *testing.T) {
 				fresh.IdempotencyKey = fmt.Sprintf("w:%d:%d", writer, i)
 				for _, e := range []mesh.Event{known, fresh} {
 					err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-						w, err := outbox.Write(t.Context(), tx, e)
+						w, err := outbox.New(nil).Write(t.Context(), tx, e)
 						if taken := (*outbox.TakenError)(nil); errors.As(err, &taken) {
 							return nil // its row is there still
 						}
-						if err == nil && !w.Existed {
+						if err == nil && !w[0].Existed {
 							written.Add(1)
 						}
 						return err

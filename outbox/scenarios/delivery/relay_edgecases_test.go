@@ -31,13 +31,13 @@ func TestLateRowIsNotPassedByARunningSweep(t *testing.T) {
 	fixture.Own(t, env, "orders")
 	env.Relay(outbox.RelayConfig{})
 	const lost = `select exists (select from mesh.outbox, mesh.meta where seq < relay_low and tracked_status is null and status in ('pending', 'dispatching'))`
-	var late outbox.Written
+	var late []outbox.Written
 	var slow, stranger pgx.Tx
 	for { // until the row is held before a sweep came by
 		first := env.Write(meshtest.Event("orders"))[0].Row.ID
 		slow = fixture.Begin(t, env.Pool)
 		var err error
-		if late, err = outbox.Write(t.Context(), slow, meshtest.Event("orders")); err != nil {
+		if late, err = outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders")); err != nil {
 			t.Fatal(err)
 		}
 		env.Write(meshtest.Event("orders"))
@@ -59,9 +59,9 @@ func TestLateRowIsNotPassedByARunningSweep(t *testing.T) {
 		if scan[bool](t, env, lost) {
 			t.Fatal("an unsettled row below relay_low is not tracked")
 		}
-		return scan[bool](t, env, `select relay_low > $1 from mesh.meta`, late.Row.Seq)
+		return scan[bool](t, env, `select relay_low > $1 from mesh.meta`, late[0].Row.Seq)
 	})
-	if row := env.AwaitStatus(late.Row.ID, outbox.StatusDispatching); !scan[bool](t, env, `select tracked_status is not null from mesh.outbox where id = $1`, row.ID) {
+	if row := env.AwaitStatus(late[0].Row.ID, outbox.StatusDispatching); !scan[bool](t, env, `select tracked_status is not null from mesh.outbox where id = $1`, row.ID) {
 		t.Errorf("the late row is not tracked: %+v", row)
 	}
 }

@@ -54,19 +54,19 @@ func TestSlowCommitterWithALowerNumberIsNotOvertakenForEver(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(s.On("orders"))
 	slow := fixture.Begin(t, env.Pool)
-	first, err := outbox.Write(t.Context(), slow, meshtest.Event("orders"))
+	first, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	later := env.Write(fixture.Events("orders", 700)...) // more than a batch
 	env.AwaitCount(outbox.StatusDispatched, 700)
-	if later[0].Row.Seq < first.Row.Seq || s.Has(first.Row.ID) {
-		t.Fatalf("numbers %d, %d", first.Row.Seq, later[0].Row.Seq)
+	if later[0].Row.Seq < first[0].Row.Seq || s.Has(first[0].Row.ID) {
+		t.Fatalf("numbers %d, %d", first[0].Row.Seq, later[0].Row.Seq)
 	}
 	if err := slow.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	env.AwaitStatus(first.Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(first[0].Row.ID, outbox.StatusDispatched)
 }
 
 // A transaction that was committed after its number was long passed by the sweep that moves
@@ -80,7 +80,7 @@ func TestVeryLateCommitterIsFoundBehindTheSweep(t *testing.T) {
 			var s fixture.Sink
 			_, stop := env.Relay(outbox.RelayConfig{})
 			slow := fixture.Begin(t, env.Pool)
-			first, err := outbox.Write(t.Context(), slow, meshtest.Event("orders"))
+			first, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -102,7 +102,7 @@ func TestVeryLateCommitterIsFoundBehindTheSweep(t *testing.T) {
 			if restart {
 				env.Relay(outbox.RelayConfig{})
 			}
-			env.AwaitStatus(first.Row.ID, outbox.StatusDispatched)
+			env.AwaitStatus(first[0].Row.ID, outbox.StatusDispatched)
 			if n := s.Count(); n != 51 {
 				t.Errorf("handled %d events", n)
 			}
@@ -126,8 +126,8 @@ func TestStrangersLongTransactionStallsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 10 {
-		outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { // leaves a gap each
-			outbox.Write(t.Context(), tx, meshtest.Event("orders"))
+		outbox.New(env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error { // leaves a gap each
+			outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"))
 			return errors.New("roll back")
 		})
 		env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
@@ -157,7 +157,7 @@ func TestConcurrentWritersLoseNothing(t *testing.T) {
 		wg.Go(func() {
 			for i := range each {
 				err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
-					if _, err := outbox.WriteMany(t.Context(), tx, []mesh.Event{meshtest.Event("orders"), meshtest.Event("orders")}); err != nil {
+					if _, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"), meshtest.Event("orders")); err != nil {
 						return err
 					}
 					if (i+w)%5 == 0 {
@@ -278,7 +278,7 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 		var sub mesh.Subscription
 		switch {
 		case c.typed:
-			sub = mesh.On(c.consumer, "order.created", func(context.Context, mesh.Delivery[struct{ Total string }]) error { return nil })
+			sub = mesh.Handle(mesh.Route[struct{ Total string }]{Consumer: c.consumer, Type: "order.created"}, func(context.Context, mesh.Delivery[struct{ Total string }]) error { return nil })
 		case c.handle == nil:
 			sub = mesh.Handle(mesh.RawRoute(c.consumer, "order.deleted"), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 		default:

@@ -57,7 +57,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 		}
 		return nil
 	})
-	once := fixture.QuickRetries(outbox.OnceRaw(admin.Pool, "bills", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	once := fixture.QuickRetries(outbox.Handle(outbox.New(admin.Pool), mesh.RawRoute("bills", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	ordered := mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	// What a term that ended has lost comes again.
 	ordered.Ordered = true

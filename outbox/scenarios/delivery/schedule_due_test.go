@@ -37,7 +37,7 @@ func holdKeys(t *testing.T, e *meshtest.Env, events []mesh.Event) pgx.Tx {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
-	if _, err := outbox.WriteMany(t.Context(), tx, events); err != nil {
+	if _, err := outbox.New(nil).Write(t.Context(), tx, events...); err != nil {
 		t.Fatal(err)
 	}
 	return tx
@@ -100,7 +100,7 @@ func TestEqualTimesKeepTheOrderOfWriting(t *testing.T) {
 		e.Write(event)
 	}
 	e.Write(eventAt("earlier", at.Add(-time.Second)))
-	if err := outbox.Reschedule(t.Context(), e.Pool, "sql1", at); err != nil { // moves the row within the table
+	if err := outbox.DefaultSchema.Reschedule(t.Context(), e.Pool, "sql1", at); err != nil { // moves the row within the table
 		t.Fatal(err)
 	}
 	e.Relay(outbox.RelayConfig{})

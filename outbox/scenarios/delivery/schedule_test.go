@@ -59,7 +59,7 @@ func TestScheduledEventsEnterTheOutboxAtTheirTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tx.Rollback(context.Background())
-	if err := errors.Join(outbox.Cancel(ctx, tx, "held"), outbox.Cancel(ctx, e.Pool, w[3].Row.ID)); err != nil {
+	if err := errors.Join(outbox.New(nil).Cancel(ctx, tx, "held"), outbox.DefaultSchema.Cancel(ctx, e.Pool, w[3].Row.ID)); err != nil {
 		t.Fatal(err)
 	}
 	e.Handle(mesh.Handle(mesh.RawRoute("reminders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
@@ -72,10 +72,10 @@ func TestScheduledEventsEnterTheOutboxAtTheirTime(t *testing.T) {
 	if got := scheduledKeys(t, e); got != "held taken far" {
 		t.Errorf("still scheduled: %s", got)
 	}
-	if err := outbox.Cancel(ctx, e.Pool, "soon"); !errors.Is(err, outbox.ErrNotScheduled) {
+	if err := outbox.DefaultSchema.Cancel(ctx, e.Pool, "soon"); !errors.Is(err, outbox.ErrNotScheduled) {
 		t.Errorf("a late cancel returned %v", err)
 	}
-	if err := errors.Join(tx.Rollback(ctx), outbox.Reschedule(ctx, e.Pool, "far", past)); err != nil {
+	if err := errors.Join(tx.Rollback(ctx), outbox.DefaultSchema.Reschedule(ctx, e.Pool, "far", past)); err != nil {
 		t.Fatal(err)
 	}
 	e.AwaitCount(outbox.StatusDispatched, 5)
@@ -98,7 +98,7 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := outbox.WriteManySQL(ctx, tx, []mesh.Event{eventAt("a", at.Add(time.Hour)), eventAt("now", at), eventAt("b", at)})
+	again, err := outbox.NewSQL(nil).Write(ctx, tx, eventAt("a", at.Add(time.Hour)), eventAt("now", at), eventAt("b", at))
 	if err := errors.Join(err, tx.Commit()); err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 	taken.Type = "other"
 	for want, events := range map[string][]mesh.Event{"payload": {eventAt("x", time.Time{}), eventAt("y", at), large}, "belongs to": {taken}, "notBefore": {eventAt("z", at.AddDate(300, 0, 0))}} {
 		if err := pgx.BeginFunc(ctx, e.Pool, func(tx pgx.Tx) error {
-			if _, err := outbox.WriteMany(ctx, tx, events); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := outbox.New(nil).Write(ctx, tx, events...); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("want an error with %q, got %v", want, err)
 			}
 			return nil

@@ -194,7 +194,7 @@ func waitForRetry(t *testing.T, env *meshtest.Env) (arrive func()) {
 		}
 		return errors.New("not yet")
 	})
-	sub.MaxRetries = 1000
+	sub.MaxAttempts = 1000
 	sub.Backoff = mesh.Backoff{Base: time.Second, Cap: time.Second}
 	env.Handle(sub)
 	id := env.Write(meshtest.Event("mail"))[0].Row.ID

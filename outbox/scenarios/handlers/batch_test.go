@@ -55,7 +55,7 @@ func TestAbandonedBatchFreesItsSlotAndIsRetriedEventByEvent(t *testing.T) {
 	})))
 	sub.Timeout = 100 * time.Millisecond
 	sub.Concurrency = 1
-	sub.MaxRetries = 10
+	sub.MaxAttempts = 10
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	env.Write(fixture.CountedEvents(2)...)
@@ -158,7 +158,7 @@ func TestBatchesKeepOrderAndLimits(t *testing.T) {
 			sub.BatchSize = 3
 			sub.Concurrency = c.calls
 			sub.Limit = c.limit
-			env.Handle(sub, mesh.On("orders", "order.paid", func(_ context.Context, d mesh.Delivery[int]) error { return handle(d) }))
+			env.Handle(sub, mesh.Handle(mesh.Route[int]{Consumer: "orders", Type: "order.paid"}, func(_ context.Context, d mesh.Delivery[int]) error { return handle(d) }))
 			written := fixture.CountedEvents(aggregates * each)
 			for i := range written {
 				written[i].AggregateID = fmt.Sprint("O-", i%aggregates)

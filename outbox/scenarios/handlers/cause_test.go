@@ -46,21 +46,21 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 			}
 			withPgx := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 				written, published := fourEvents(d.Subscription)
-				_, err1 := outbox.WriteMany(ctx, tx, written)
-				_, err2 := outbox.PublishEvents(ctx, tx, published...)
+				_, err1 := outbox.New(nil).Write(ctx, tx, written...)
+				_, err2 := outbox.New(nil).Publish(ctx, tx, published...)
 				return errors.Join(err1, err2)
 			}
 			withSQL := func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
 				written, published := fourEvents(d.Subscription)
-				_, err1 := outbox.WriteSQL(ctx, tx, written[0])
-				_, err2 := outbox.WriteSQL(ctx, tx, written[1])
-				_, err3 := outbox.PublishEventsSQL(ctx, tx, published...)
+				_, err1 := outbox.NewSQL(nil).Write(ctx, tx, written[0])
+				_, err2 := outbox.NewSQL(nil).Write(ctx, tx, written[1])
+				_, err3 := outbox.NewSQL(nil).Publish(ctx, tx, published...)
 				return errors.Join(err1, err2, err3)
 			}
-			tap := mesh.Tap("audit", outbox.OnceRaw(env.Pool, "pgx", mesh.AnyType, withPgx))
-			env.Handle(tap, outbox.OnceRaw(env.Pool, "pgx", mesh.AnyType, withPgx),
-				outbox.OnceRawSQL((&fixture.SQLDriver{Name: "pq"}).On(t, env), "sql", mesh.AnyType, withSQL),
-				outbox.SubscribeRaw(env.Pool, "leaf", "step.taken", mesh.FromOldest, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error {
+			tap := mesh.Tap("audit", outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("pgx", mesh.AnyType), withPgx))
+			env.Handle(tap, outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("pgx", mesh.AnyType), withPgx),
+				outbox.Handle(outbox.NewSQL((&fixture.SQLDriver{Name: "pq"}).On(t, env)), mesh.RawRoute("sql", mesh.AnyType), withSQL),
+				outbox.Handle(outbox.New(env.Pool), mesh.Topic[[]byte]{Type: "step.taken", Codec: mesh.Raw}.Subscriber("leaf", mesh.FromOldest), func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error {
 					delete(d.Headers, mesh.PublishedIDHeader)
 					if state := trace.SpanContextFromContext(ctx).TraceState(); len(d.Headers) > 0 || d.TraceState != "" || state.Len() > 0 {
 						t.Errorf("a handler got headers %v and the trace states %q and %q, want none", d.Headers, d.TraceState, state)
@@ -97,7 +97,7 @@ func TestEventsOfATransactionShareATraceID(t *testing.T) {
 	}
 	withPgx := func(tx pgx.Tx) (all []outbox.Written) {
 		written, published := fourEvents("request")
-		all = append(must(outbox.WriteMany(ctx, tx, written)), must(outbox.PublishEvents(ctx, tx, published...))...)
+		all = append(must(outbox.New(nil).Write(ctx, tx, written...)), must(outbox.New(nil).Publish(ctx, tx, published...))...)
 		e, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "mall", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte("1")})
 		must(nil, err)
 		if e.Command.TraceID != all[0].Row.TraceID {
@@ -107,7 +107,7 @@ func TestEventsOfATransactionShareATraceID(t *testing.T) {
 	}
 	ways := map[string]func() (all []outbox.Written){
 		"InTx": func() (all []outbox.Written) {
-			must(nil, outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+			must(nil, outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 				all = withPgx(tx)
 				return pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error { all = append(all, withPgx(savepoint)...); return nil })
 			}))
@@ -122,7 +122,8 @@ func TestEventsOfATransactionShareATraceID(t *testing.T) {
 			must(nil, err)
 			defer tx.Rollback()
 			written, published := fourEvents("request")
-			return append(must(outbox.WriteManySQL(ctx, tx, written)), must(outbox.PublishEventsSQL(ctx, fixture.BunLikeTx{Tx: tx}, published...))...)
+			orm := outbox.NewORM(nil, func(tx fixture.BunLikeTx) outbox.SQLTx { return tx })
+			return append(must(outbox.NewSQL(nil).Write(ctx, tx, written...)), must(orm.Publish(ctx, fixture.BunLikeTx{Tx: tx}, published...))...)
 		},
 	}
 	seen := map[string]bool{}

@@ -88,7 +88,7 @@ func withStandby(t *testing.T, test func(*testing.T, *standbyPair)) {
 		p.Relay(outbox.RelayConfig{})
 		start := func() *postgresLink {
 			link := newPostgresLink(t, p.Pool)
-			sub := outbox.OnceRaw(link.pool, "orders", mesh.AnyType, fixture.Effect)
+			sub := outbox.Handle(outbox.New(link.pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 			sub.Ordered = true
 			p.Handle(sub)
 			p.AwaitStatus(p.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)

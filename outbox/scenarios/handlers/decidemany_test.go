@@ -70,8 +70,9 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 			t.Errorf("a dispatched event was skipped: %v", r.Err)
 		}
 	}
-	if sums, err := op.Unrecorded(t.Context()); err != nil || len(sums) != 1 || sums[0].Consumer != "nobody" || sums[0].Status != outbox.StatusSkipped || sums[0].Total != 2 {
-		t.Errorf("events without an owner: %+v, %v", sums, err)
+	groups, err := outbox.DefaultSchema.FailureSummary(t.Context(), env.Pool, outbox.GroupFilter{Consumer: "nobody"})
+	if err != nil || len(groups) != 1 || groups[0].Status != outbox.StatusSkipped || groups[0].Total != 2 {
+		t.Errorf("events without an owner: %+v, %v", groups, err)
 	}
 	// The budget of the events that are marked failed is the subscription's: they were exhausted before.
 	if row, _ := env.Row(chosen[4].ID); row.RetryCount != 2 || row.NextRetryAt != nil {
@@ -92,7 +93,7 @@ func TestOperatorsKnowTheSubscription(t *testing.T) {
 		}
 		return nil
 	})
-	sub.MaxRetries = 300
+	sub.MaxAttempts = 300
 	m, _ := env.Handle(sub)
 	slow := env.Write(meshtest.Event("slow"))[0].Row.ID
 	meshtest.Await(t, "the row to say who works on it", func() bool {

@@ -97,7 +97,7 @@ func TestHandlerThatEndsItsTransactionLosesNoEvent(t *testing.T) {
 	t.Run("Handle", func(t *testing.T) {
 		t.Parallel()
 		env := fixture.WithEffects(t)
-		test(t, env, outbox.Once(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+		test(t, env, outbox.Handle(outbox.New(env.Pool), mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 			return handle(ctx, anydriver.Pgx{DB: tx}, mesh.Batch[int]{{Delivery: d}})
 		}))
 	})
@@ -161,7 +161,7 @@ func TestHandlerThatCommitsAndThenTimesOutIsExhausted(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
-		sub := outbox.Once(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
+		sub := outbox.Handle(outbox.New(env.Pool), mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
 			err := tx.Commit(ctx)
 			<-ctx.Done()
 			return errors.Join(err, ctx.Err())

@@ -30,10 +30,10 @@ func TestInTxWakesTheRelayOfEachSchemaThatItWroteTo(t *testing.T) {
 	for _, db := range []onceDB{env.Pool, fixture.WrappedPool{Pool: env.Pool}} {
 		for _, schemas := range [][]outbox.Schema{{other}, {outbox.DefaultSchema, other}} {
 			var want, woken []string
-			err := outbox.InTx(t.Context(), db, func(tx pgx.Tx) error {
+			err := outbox.New(db).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 				for _, s := range schemas {
 					want = append(want, string(s)+"_outbox")
-					if _, err := s.Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
+					if _, err := outbox.New(nil).WithSchema(s).Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
 						return err
 					}
 				}

@@ -89,7 +89,7 @@ func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
 	t.Run("Handle", func(t *testing.T) {
 		t.Parallel()
 		env := fixture.WithEffects(t)
-		test(t, env, outbox.Once(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+		test(t, env, outbox.Handle(outbox.New(env.Pool), mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 			return insertEffects(ctx, anydriver.Pgx{DB: tx}, mesh.Batch[int]{{Delivery: d}})
 		}))
 	})
@@ -102,7 +102,7 @@ func TestAttemptReachesMaxAttemptsInTheLastRun(t *testing.T) {
 		t.Run(payload, func(t *testing.T) {
 			t.Parallel()
 			env, runs := meshtest.New(t), make(chan string, 10)
-			sub := fixture.QuickRetries(mesh.On("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[int]) error {
+			sub := fixture.QuickRetries(mesh.Handle(mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(_ context.Context, d mesh.Delivery[int]) error {
 				runs <- fmt.Sprint(d.Attempt, "/", d.MaxAttempts)
 				if d.Data == 3 && d.Attempt == 1 {
 					return mesh.Postpone(time.Millisecond, errors.New("not yet"))
@@ -135,7 +135,7 @@ func TestAttemptReachesMaxAttemptsInTheLastRun(t *testing.T) {
 func TestMaxAttemptsCountsFromAResetOfTheAttempts(t *testing.T) {
 	t.Parallel()
 	env, runs := meshtest.New(t), make(chan string, 10)
-	sub := fixture.QuickRetries(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	sub := fixture.QuickRetries(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		runs <- fmt.Sprint(d.Attempt, "/", d.MaxAttempts)
 		return errors.New("no")
 	}))
@@ -202,10 +202,10 @@ func TestInTxInATransactionalHandlerWarnsOnlyInATestKitAndOnItsDatabase(t *testi
 	t.Parallel()
 	env, consumer := meshtest.New(t), fmt.Sprint("c", time.Now().UnixNano()) // a process warns once of each subscription
 	own, foreign, elsewhere := new(logtest.Log), new(logtest.Log), pgtest.Pool(t, meshtest.Migrate)
-	env.Handle(outbox.OnceRaw(env.Pool, consumer, mesh.AnyType, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
-		nothing := func(pgx.Tx) error { return nil }
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
+		nothing := func(context.Context, pgx.Tx) error { return nil }
 		inKit := func(log *logtest.Log) context.Context { return (&advice.Test{Log: zerolog.New(log)}).Context(ctx) }
-		return errors.Join(outbox.InTx(zerolog.New(foreign).WithContext(ctx), env.Pool, nothing), outbox.InTx(inKit(foreign), elsewhere, nothing), outbox.InTx(inKit(own), env.Pool, nothing))
+		return errors.Join(outbox.New(env.Pool).InTx(zerolog.New(foreign).WithContext(ctx), nothing), outbox.New(elsewhere).InTx(inKit(foreign), nothing), outbox.New(env.Pool).InTx(inKit(own), nothing))
 	}))
 	env.Relay(outbox.RelayConfig{})
 	env.AwaitStatus(env.Write(meshtest.Event(consumer))[0].Row.ID, outbox.StatusDispatched)
@@ -288,7 +288,7 @@ func TestPermanentEndsAPostponement(t *testing.T) {
 	env := meshtest.New(t)
 	later := mesh.Postpone(time.Hour, errors.New("not paid yet"))
 	results := []error{mesh.Permanent(later), errors.Join(later, mesh.Permanent(errors.New("too old"))), mesh.Postpone(time.Hour, mesh.Permanent(errors.New("down")))}
-	env.Handle(mesh.On("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[int]) error { return results[d.Data] }))
+	env.Handle(mesh.Handle(mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(_ context.Context, d mesh.Delivery[int]) error { return results[d.Data] }))
 	env.Relay(outbox.RelayConfig{})
 	for i, w := range env.Write(fixture.CountedEvents(3)...) {
 		if row := env.AwaitStatus(w.Row.ID, outbox.StatusFailed); (row.NextRetryAt == nil) != (i < 2) {
@@ -337,7 +337,7 @@ func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
 		e.Consumer = name
 		e.Type = name
 		e.Headers = map[string]string{"tenant": tenant}
-		err := outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+		err := outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 			written, err := outbox.New(nil).Write(ctx, tx, e)
 			if err == nil && written[0].Differs != (tenant == "west") {
 				t.Errorf("Differs is %v for %s", written[0].Differs, tenant)

@@ -29,7 +29,7 @@ type batchWay func(fn func(context.Context, anydriver.Conn, mesh.Batch[int]) err
 
 func pgxBatches(db outbox.Beginner) batchWay {
 	return func(fn func(context.Context, anydriver.Conn, mesh.Batch[int]) error) mesh.Subscription {
-		return outbox.OnceBatch(db, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+		return outbox.HandleBatch(outbox.New(db), mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 			return fn(ctx, anydriver.Pgx{DB: tx}, b)
 		})
 	}
@@ -46,7 +46,7 @@ func eachBatchWay(t *testing.T, test func(*testing.T, *meshtest.Env, batchWay)) 
 		env := fixture.WithEffects(t)
 		db := (&fixture.SQLDriver{Name: "pq"}).On(t, env)
 		test(t, env, func(fn func(context.Context, anydriver.Conn, mesh.Batch[int]) error) mesh.Subscription {
-			return outbox.OnceBatchSQL(db, "orders", mesh.AnyType, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
+			return outbox.HandleBatch(outbox.NewSQL(db), mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
 				return fn(ctx, anydriver.SQL{DB: tx}, b)
 			})
 		})

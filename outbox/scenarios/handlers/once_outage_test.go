@@ -38,17 +38,17 @@ func TestOutageOfTheHandlersDatabaseCostsNoAttempt(t *testing.T) {
 		}
 		return nil
 	}
-	subs := []mesh.Subscription{fixture.InFullBatches(3, outbox.OnceBatch(server.Pool, "native", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+	subs := []mesh.Subscription{fixture.InFullBatches(3, outbox.HandleBatch(outbox.New(server.Pool), mesh.Route[int]{Consumer: "native", Type: mesh.AnyType}, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 		return handle(ctx, anydriver.Pgx{DB: tx}, b)
 	}))}
 	for _, driver := range []string{"pgx", "pq"} {
 		db := (&fixture.SQLDriver{Name: driver}).Open(t, server.URL("postgres"))
-		subs = append(subs, fixture.InFullBatches(3, outbox.OnceBatchSQL(db, driver, mesh.AnyType, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
+		subs = append(subs, fixture.InFullBatches(3, outbox.HandleBatch(outbox.NewSQL(db), mesh.Route[int]{Consumer: driver, Type: mesh.AnyType}, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
 			return handle(ctx, anydriver.SQL{DB: tx}, b)
 		})))
 	}
-	single := outbox.OnceRaw(server.Pool, "single", mesh.AnyType, fixture.Effect)
-	single.MaxRetries = 1
+	single := outbox.Handle(outbox.New(server.Pool), mesh.RawRoute("single", mesh.AnyType), fixture.Effect)
+	single.MaxAttempts = 1
 	log, _, _ := handleLogged(env, append(subs, single)...)
 	env.Relay(outbox.RelayConfig{})
 	for _, consumer := range []string{"native", "pgx", "pq"} {
@@ -117,7 +117,7 @@ func TestHungCommitSpendsOneAttempt(t *testing.T) {
 	if _, err := lock.Exec(t.Context(), `select pg_advisory_xact_lock(7)`); err != nil {
 		t.Fatal(err)
 	}
-	sub := outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect)
+	sub := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 	sub.Timeout = time.Second
 	sub.MaxAttempts = 2
 	log, _, _ := handleLogged(env, fixture.QuickRetries(sub))

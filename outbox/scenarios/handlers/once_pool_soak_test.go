@@ -23,10 +23,10 @@ func TestSoakEventLeavesAProcessWhosePoolStaysExhausted(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	pool := poolOf(t, env, 1)
 	takeConn(t, pool)
-	log, _, _ := handleLogged(env, outbox.OnceRaw(pool, "orders", mesh.AnyType, fixture.Effect))
+	log, _, _ := handleLogged(env, outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	env.Write(meshtest.Event("orders"))
 	awaitExhausted(t, log)
-	env.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect))
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	requireFirstAttempts(t, env, 1)
 }
 
@@ -50,7 +50,7 @@ func TestSoakOrderedEventGivesUpAConnectionThatNeverAnswers(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
-	sub := outbox.OnceRaw(&silentOnce{Pool: env.Pool}, "orders", mesh.AnyType, fixture.Effect)
+	sub := outbox.Handle(outbox.New(&silentOnce{Pool: env.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 	sub.Ordered = true
 	env.Handle(sub)
 	first := env.Write(fixture.Events("orders", 3)...)[0].Row.ID

@@ -122,7 +122,7 @@ func TestOnceHandlersThatShareAConnectionTakeTurns(t *testing.T) {
 				}
 				return fixture.Effect(ctx, tx, d)
 			}
-			log, _, stop := handleLogged(env, outbox.OnceRaw(first, "orders", mesh.AnyType, handler), outbox.OnceRaw(second, "bills", mesh.AnyType, handler))
+			log, _, stop := handleLogged(env, outbox.Handle(outbox.New(first), mesh.RawRoute("orders", mesh.AnyType), handler), outbox.Handle(outbox.New(second), mesh.RawRoute("bills", mesh.AnyType), handler))
 			env.Write(append(fixture.Events("orders", 30), fixture.Events("bills", 30)...)...)
 			env.Relay(outbox.RelayConfig{})
 			requireFirstAttempts(t, env, 60)
@@ -145,7 +145,7 @@ func TestOnceHandlersOnAWrappedPoolRunConcurrently(t *testing.T) {
 	env := fixture.WithEffects(t)
 	var running atomic.Int64
 	both := make(chan struct{})
-	log, _, _ := handleLogged(env, outbox.OnceRaw(fixture.WrappedPool{Pool: poolOf(t, env, 2)}, "orders", mesh.AnyType, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
+	log, _, _ := handleLogged(env, outbox.Handle(outbox.New(fixture.WrappedPool{Pool: poolOf(t, env, 2)}), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
 		if running.Add(1) == 2 {
 			close(both)
 		}
@@ -171,7 +171,7 @@ func TestOnceRefusesANilPool(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.Handle(outbox.OnceRaw(db, "orders", mesh.AnyType, fixture.Effect))
+		m.Handle(outbox.Handle(outbox.New(db), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		err = m.Run(ctx)
 		cancel()
@@ -185,7 +185,7 @@ func TestPanicInAWrappersBeginFailsTheAttempt(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(outbox.OnceRaw(fixture.WrappedPool{}, "orders", mesh.AnyType, fixture.Effect))
+	env.Handle(outbox.Handle(outbox.New(fixture.WrappedPool{}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	if row := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed); !strings.Contains(row.ErrorMessage, "panic") {
 		t.Errorf("the event failed with %q", row.ErrorMessage)
 	}
@@ -195,7 +195,7 @@ func TestOnceWorksForAUserWhoMayOnlyInsertNotes(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t) // roles belong to the whole server
 	exec(t, r.Env, `create role app; grant usage on schema mesh to app; grant insert on mesh.inbox, effect to app; revoke execute on function mesh.home from public`)
-	r.Handle(outbox.OnceRaw(pgtest.Reopen(t, r.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = "app" }), "orders", mesh.AnyType, fixture.Effect))
+	r.Handle(outbox.Handle(outbox.New(pgtest.Reopen(t, r.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = "app" })), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	r.Relay(outbox.RelayConfig{})
 	id := r.Write(meshtest.Event("orders"))[0].Row.ID
 	requireFirstAttempts(t, r.Env, 1)
@@ -221,7 +221,7 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 				began, done := make(chan struct{}), make(chan struct{})
 				release = sync.OnceFunc(func() { close(done) })
 				defer release()
-				env.Handle(outbox.OnceRaw(conn, "slow", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
+				env.Handle(outbox.Handle(outbox.New(conn), mesh.RawRoute("slow", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
 					close(began)
 					<-done
 					return nil
@@ -229,7 +229,7 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 				env.Write(meshtest.Event("slow"))
 				<-began
 			}
-			sub := outbox.OnceRaw(db, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			sub := outbox.Handle(outbox.New(db), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 				if d.Redelivered {
 					return errors.New("the message was not kept alive")
 				}
@@ -257,7 +257,7 @@ func TestShutdownHandsBackEventsThatWaitForAConnection(t *testing.T) {
 			pool := poolOf(t, env, 1)
 			takeConn(t, pool)
 			on := func(db onceDB) mesh.Subscription {
-				sub := outbox.OnceRaw(db, "orders", mesh.AnyType, fixture.Effect)
+				sub := outbox.Handle(outbox.New(db), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 				sub.AckWait = time.Hour
 				sub.Ordered = ordered
 				return sub
@@ -281,7 +281,7 @@ func TestEventSkippedWhileItWaitsForAConnectionIsNotHandled(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	pool := poolOf(t, env, 1)
 	takeConn(t, pool)
-	log, m, _ := handleLogged(env, outbox.OnceRaw(pool, "orders", mesh.AnyType, fixture.Effect))
+	log, m, _ := handleLogged(env, outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	awaitExhausted(t, log)
 	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{By: "ann"}); err != nil {
@@ -298,7 +298,7 @@ func TestUndecodableEventGivesItsConnectionBack(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(outbox.Once(fixture.WrappedPool{Pool: poolOf(t, env, 1)}, "orders", meshtest.Event("orders").Type, func(context.Context, pgx.Tx, mesh.Delivery[chan int]) error { return nil }))
+	env.Handle(outbox.Handle(outbox.New(fixture.WrappedPool{Pool: poolOf(t, env, 1)}), mesh.Route[chan int]{Consumer: "orders", Type: meshtest.Event("orders").Type}, func(context.Context, pgx.Tx, mesh.Delivery[chan int]) error { return nil }))
 	env.Write(fixture.Events("orders", 3)...)
 	env.AwaitCount(outbox.StatusFailed, 3)
 }
@@ -314,7 +314,7 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 				pool := poolOf(t, env, 1)
 				_, release := takeConn(t, pool)
 				var paused atomic.Bool
-				sub := outbox.OnceRaw(pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+				sub := outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 					if paused.Load() {
 						t.Error("a handler started during the pause")
 					}
@@ -356,7 +356,7 @@ func TestEventsReserveNoRateWhileOneWaitsForAConnection(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	pool := poolOf(t, env, 1)
 	_, release := takeConn(t, pool)
-	sub := outbox.OnceRaw(pool, "orders", mesh.AnyType, fixture.Effect)
+	sub := outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 	sub.Limit.Rate = 1
 	log, _, _ := handleLogged(env, sub)
 	env.Write(fixture.Events("orders", 3)...)
@@ -377,7 +377,7 @@ func TestEventThatWaitedForAConnectionInVainUsesNoRate(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	pool := poolOf(t, env, 1)
 	_, release := takeConn(t, pool)
-	sub := outbox.OnceRaw(pool, "orders", mesh.AnyType, fixture.Effect)
+	sub := outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 	sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
 	log, m, _ := handleLogged(env, sub)
 	skipped := env.Write(meshtest.Event("orders"))[0].Row.ID

@@ -99,8 +99,8 @@ func TestRefusalOfAProxyCostsNoAttempt(t *testing.T) {
 		db := stdlib.OpenDBFromPool(poolOf("sql-" + stage))
 		t.Cleanup(func() { db.Close() })
 		subs = append(subs,
-			outbox.OnceRaw(poolOf("pgx-"+stage), "pgx-"+stage, mesh.AnyType, fixture.Effect),
-			outbox.OnceBatch(poolOf("batch-"+stage), "batch-"+stage, mesh.AnyType, func(context.Context, pgx.Tx, mesh.Batch[any]) error { return nil }),
+			outbox.Handle(outbox.New(poolOf("pgx-"+stage)), mesh.RawRoute("pgx-"+stage, mesh.AnyType), fixture.Effect),
+			outbox.HandleBatch(outbox.New(poolOf("batch-"+stage)), mesh.Route[any]{Consumer: "batch-" + stage, Type: mesh.AnyType}, func(context.Context, pgx.Tx, mesh.Batch[any]) error { return nil }),
 			outbox.Handle(outbox.NewSQL(db), mesh.RawRoute("sql-"+stage, mesh.AnyType), func(context.Context, *sql.Tx, mesh.Delivery[[]byte]) error { return nil }),
 		)
 	}
@@ -127,7 +127,7 @@ func TestNoteThatIsRefusedForItsEventCostsAnAttempt(t *testing.T) {
 	exec(t, env, `
 		create function refuse() returns trigger language plpgsql as $$ begin raise 'not this one' using errcode = 'XX000'; end $$;
 		create trigger refuse before insert on mesh.inbox for each row execute function refuse()`)
-	env.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect))
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	env.Relay(outbox.RelayConfig{})
 	if row := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed); row.RetryCount == 0 {
 		t.Errorf("the event has failed with %q, and spent no attempt", row.ErrorMessage)

@@ -13,10 +13,13 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/sqltx"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/testkit/fixture"
 )
 
@@ -27,21 +30,14 @@ func sqlEffect(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
 	return err
 }
 
-// sqlForms are the two ways to handle an event once with database/sql. The second is typed, so that it covers the copy
-// of the delivery that a typed handler gets.
+// sqlForms are the two clients for database/sql.
 var sqlForms = map[string]func(*sql.DB, string, sqlHandler) mesh.Subscription{
-	"OnceSQL": func(db *sql.DB, consumer string, fn sqlHandler) mesh.Subscription {
-		return fixture.QuickRetries(outbox.OnceRawSQL(db, consumer, mesh.AnyType, fn))
+	"SQL": func(db *sql.DB, consumer string, fn sqlHandler) mesh.Subscription {
+		return fixture.QuickRetries(outbox.Handle(outbox.NewSQL(db), mesh.RawRoute(consumer, mesh.AnyType), fn))
 	},
-	"FirstDelivery": func(db *sql.DB, consumer string, fn sqlHandler) mesh.Subscription {
-		return fixture.QuickRetries(mesh.On(consumer, meshtest.Event(consumer).Type, func(ctx context.Context, d mesh.Delivery[any]) error {
-			return fixture.InSQLTx(ctx, db, func(tx *sql.Tx) error {
-				if first, err := outbox.FirstDelivery(ctx, tx, d); !first {
-					return err
-				}
-				return fn(ctx, tx, mesh.Delivery[[]byte]{Event: d.Event, Subscription: d.Subscription, Attempt: d.Attempt})
-			})
-		}))
+	"ORM": func(db *sql.DB, consumer string, fn sqlHandler) mesh.Subscription {
+		box := outbox.NewORM(func(ctx context.Context) (*sql.Tx, error) { return db.BeginTx(ctx, nil) }, func(tx *sql.Tx) outbox.SQLTx { return tx })
+		return fixture.QuickRetries(outbox.Handle(box, mesh.RawRoute(consumer, mesh.AnyType), fn))
 	},
 }
 
@@ -75,8 +71,8 @@ func TestSQLHandlersHaveOneEffect(t *testing.T) {
 				t.Errorf("%s: %d effects of %d runs in %d attempts, want 1 of 4 in 5", name, n, runs.Load(), row.Attempt)
 			}
 		}
-		if n := scan[int](t, env, `select count(*) from mesh.outbox_attempt where error_message like '%return that error%'`); n != 1 {
-			t.Errorf("%d attempts name the ignored error, want 1", n)
+		if n := scan[int](t, env, `select count(*) from mesh.outbox_attempt where error_message like '%return that error%'`); n != len(sqlForms) {
+			t.Errorf("%d attempts name the ignored error, want one for each form", n)
 		}
 		// The subscriptions still run, and may borrow a connection for a moment. One that has leaked never returns.
 		meshtest.Await(t, "all connections to be back in the pool", func() bool { return db.Stats().InUse == 0 })
@@ -88,7 +84,7 @@ func TestOnceSQLRunThatMeetsAnotherCostsNoAttempt(t *testing.T) {
 		env := fixture.WithEffects(t)
 		pgtest.Alter(t, env.Pool, "default_transaction_isolation = 'repeatable read'")
 		started, end := make(chan struct{}, 2), make(chan struct{})
-		m, _ := env.Handle(outbox.OnceRawSQL(driver.On(t, env), "orders", mesh.AnyType, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
+		m, _ := env.Handle(outbox.Handle(outbox.NewSQL(driver.On(t, env)), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
 			started <- struct{}{}
 			<-end
 			return sqlEffect(ctx, tx, d)
@@ -117,7 +113,7 @@ func TestOnceSQLWaitsForAConnectionWithoutAnAttempt(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		sub := outbox.OnceRawSQL(db, "orders", mesh.AnyType, sqlEffect)
+		sub := outbox.Handle(outbox.NewSQL(db), mesh.RawRoute("orders", mesh.AnyType), sqlEffect)
 		sub.Timeout = 4 * time.Second
 		log, _, _ := handleLogged(env, sub)
 		env.Relay(outbox.RelayConfig{})
@@ -151,10 +147,10 @@ func TestSQLEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	subs := func() (all []mesh.Subscription) {
 		for _, driver := range []*fixture.SQLDriver{{Name: "pgx"}, {Name: "pq"}} {
 			db := driver.Open(t, r.Server.URL("postgres"))
-			all = append(all, sqlForms["OnceSQL"](db, "once-"+driver.Name, sqlEffect), sqlForms["FirstDelivery"](db, "first-"+driver.Name, sqlEffect))
+			all = append(all, sqlForms["SQL"](db, "sql-"+driver.Name, sqlEffect), sqlForms["ORM"](db, "orm-"+driver.Name, sqlEffect))
 		}
 		pq := &fixture.SQLDriver{Name: "pq"}
-		return append(all, sqlForms["FirstDelivery"](pq.Open(t, r.Server.URL("postgres")), "retried", retried), sqlForms["FirstDelivery"](pq.On(t, elsewhere), "stock", sqlEffect))
+		return append(all, sqlForms["ORM"](pq.Open(t, r.Server.URL("postgres")), "retried", retried), sqlForms["ORM"](pq.On(t, elsewhere), "stock", sqlEffect))
 	}
 	ids := r.PublishAndStop(subs()...)
 	r.BackUp()
@@ -178,28 +174,28 @@ func TestSQLEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	r.RequireNoRepeats("stock")
 }
 
-func TestFirstDeliveryNeedsOnlyInsertAndCommitsDurably(t *testing.T) {
+func TestSQLNoteNeedsOnlyInsertAndCommitsDurably(t *testing.T) {
 	fixture.EachSQLDriver(t, func(t *testing.T, driver *fixture.SQLDriver) {
 		env := fixture.WithEffects(t)
 		role := "app_" + strings.ReplaceAll(uuid.NewString(), "-", "")
-		d := mesh.Delivery[int]{Event: mesh.Event{ID: uuid.NewString()}}
-		tx, err := driver.On(t, env).Begin()
+		note := inbox.Note{Schema: "mesh", Event: &mesh.Event{ID: uuid.NewString()}}
+		tx, err := sqltx.OnPool(t.Context(), driver.On(t, env))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer tx.Rollback() // also removes the role
-		if _, err := tx.Exec(strings.ReplaceAll(`create role app; grant usage on schema mesh to app; grant insert on mesh.inbox to app;
+		defer tx.Rollback(t.Context()) // also removes the role
+		if _, err := tx.Conn.Exec(t.Context(), strings.ReplaceAll(`create role app; grant usage on schema mesh to app; grant insert on mesh.inbox to app;
 			revoke execute on function mesh.home from public; set local role app; set local synchronous_commit = off;
 			set local jetmesh.synchronous_commit = on`, "app", role)); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []bool{true, false} {
-			if first, err := outbox.FirstDelivery(t.Context(), tx, d); first != want || err != nil {
-				t.Fatalf("FirstDelivery = %v, %v; want %v", first, err, want)
+			if first, _, err := (&inbox.SQL[*sql.Tx]{Tx: tx}).Insert(t.Context(), note); first != want || err != nil {
+				t.Fatalf("Insert = %v, %v; want %v", first, err, want)
 			}
 		}
 		var commit string
-		if err := tx.QueryRow(`show synchronous_commit`).Scan(&commit); err != nil || commit != "local" {
+		if err := anydriver.QueryRow(t.Context(), tx.Conn, `show synchronous_commit`, nil, &commit); err != nil || commit != "local" {
 			t.Errorf("synchronous_commit is %q, error %v; want local", commit, err)
 		}
 	})

@@ -5,38 +5,17 @@ package handlers
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/testkit/fixture"
 )
-
-// FirstDelivery would find the note of OnceSQL, and the handler would succeed without its effect.
-func TestFirstDeliveryRefusesTheTransactionOfOnceSQL(t *testing.T) {
-	t.Parallel()
-	env := fixture.WithEffects(t)
-	results := make(chan error, 1)
-	env.Handle(outbox.OnceRawSQL((&fixture.SQLDriver{Name: "pgx"}).On(t, env), "orders", mesh.AnyType, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
-		_, err := outbox.FirstDelivery(ctx, fixture.BunLikeTx{Tx: tx}, d)
-		results <- err
-		return nil
-	}))
-	env.Relay(outbox.RelayConfig{})
-	env.Write(meshtest.Event("orders"))
-	err := <-results
-	if field, ok := errors.AsType[*mesh.FieldError](err); !ok || field.Field != "tx" {
-		t.Errorf("FirstDelivery returned %v, want a FieldError for tx", err)
-	}
-}
 
 // Each of the first two runs ignores that its context has ended: between two statements, and during one.
 func TestOnceSQLCommitsNothingAfterItsContextEnds(t *testing.T) {
@@ -80,10 +59,12 @@ func TestSQLInboxIsNamedAgainAfterAFailure(t *testing.T) {
 	db, home := (&fixture.SQLDriver{Name: "pq"}).On(t, env), scan[string](t, env, `select mesh.home()`)
 	name := func() (name string) {
 		note := inbox.Note{Schema: "mesh", Event: &mesh.Event{ID: uuid.NewString()}}
-		err := fixture.InSQLTx(t.Context(), db, func(tx *sql.Tx) (err error) {
-			_, name, err = note.InsertSQL(t.Context(), anydriver.SQL{DB: tx})
-			return err
-		})
+		tx, err := sqltx.OnPool(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback(t.Context())
+		_, name, err = (&inbox.SQL[*sql.Tx]{Tx: tx}).Insert(t.Context(), note)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -32,7 +32,7 @@ import (
 func TestKeyThatIsTheIDOfAnotherEventIsAnotherAction(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
-	env.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect))
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	env.Relay(outbox.RelayConfig{})
 	cause := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(cause, outbox.StatusDispatched)
@@ -66,7 +66,7 @@ func TestTwoRunsAtOnceHaveOneEffect(t *testing.T) {
 			env.Pool.Reset()
 			started, end := make(chan struct{}, 10), make(chan struct{})
 			var runs atomic.Int64
-			m, _ := env.Handle(fixture.QuickRetries(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			m, _ := env.Handle(fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 				if err := fixture.Effect(ctx, tx, d); err != nil {
 					return err
 				}
@@ -124,7 +124,7 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 		}, mesh.CodeError, "return that error", false},
 		"failed statement in a write that the handler ignores": {func(ctx context.Context, tx pgx.Tx) error {
 			tx.Exec(ctx, `select 1/0`)
-			outbox.Write(ctx, tx, meshtest.Event("orders"))
+			outbox.New(nil).Write(ctx, tx, meshtest.Event("orders"))
 			return nil
 		}, mesh.CodeError, "return that error", false},
 		"deferred constraint": {func(ctx context.Context, tx pgx.Tx) error {
@@ -141,10 +141,10 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var failed atomic.Bool
-			sub := fixture.QuickRetries(outbox.OnceRaw(env.Pool, consumer, "order.created", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			sub := fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute(consumer, "order.created"), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 				e := meshtest.Event(bills)
 				e.IdempotencyKey = bills
-				if _, err := outbox.Write(ctx, tx, e); err != nil {
+				if _, err := outbox.New(nil).Write(ctx, tx, e); err != nil {
 					return err
 				}
 				if err := fixture.Effect(ctx, tx, d); err != nil {
@@ -195,9 +195,9 @@ func TestEventsWrittenInAHandlerAreWrittenOnce(t *testing.T) {
 	env := fixture.WithEffects(t)
 	var bills fixture.Sink
 	var runs atomic.Int64
-	m, _ := env.Handle(bills.On("bills"), fixture.QuickRetries(outbox.Once(env.Pool, "orders", "order.created", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[struct{ Total int }]) error {
+	m, _ := env.Handle(bills.On("bills"), fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.Route[struct{ Total int }]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[struct{ Total int }]) error {
 		for range 2 { // without keys: nothing but the inbox keeps a second pair from being written
-			if _, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "bills", Type: "bill.due", AggregateType: "bill", AggregateID: d.AggregateID,
+			if _, err := outbox.New(nil).Write(ctx, tx, mesh.Event{Consumer: "bills", Type: "bill.due", AggregateType: "bill", AggregateID: d.AggregateID,
 				Payload: fmt.Appendf(nil, `{"due":%d}`, d.Data.Total)}); err != nil {
 				return err
 			}
@@ -224,7 +224,7 @@ func TestActionInTwoOutboxesHasOneEffect(t *testing.T) {
 	one := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	two := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	fixture.EffectTable(t, one)
-	m, _ := one.Handle(outbox.OnceRaw(one.Pool, "orders", mesh.AnyType, fixture.Effect))
+	m, _ := one.Handle(outbox.Handle(outbox.New(one.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	one.Relay(outbox.RelayConfig{})
 	first := one.Write(fixture.Keyed("same"))[0].Row
 	one.AwaitStatus(first.ID, outbox.StatusDispatched)
@@ -250,7 +250,7 @@ func TestNotesBelongToASubscriptionByName(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	named := func(name string) mesh.Subscription {
-		sub := outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect)
+		sub := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 		sub.Name = name
 		return sub
 	}
@@ -308,9 +308,9 @@ func onceChildMain() {
 		if err != nil {
 			return err
 		}
-		m.Handle(impatient(outbox.OnceRaw(fixture.FlakyPool{Pool: pool, Committed: func() error {
+		m.Handle(impatient(outbox.Handle(outbox.New(fixture.FlakyPool{Pool: pool, Committed: func() error {
 			return syscall.Kill(os.Getpid(), syscall.SIGKILL)
-		}}, "orders", mesh.AnyType, fixture.Effect)))
+		}}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)))
 		return m.Run(context.Background())
 	}()
 	fmt.Fprintln(os.Stderr, err)
@@ -348,7 +348,7 @@ func TestKillBetweenCommitAndAck(t *testing.T) {
 		t.Fatalf("after the kill: %d effects, row %+v", fixture.EffectsOf(t, env, id), row)
 	}
 	var runs atomic.Int64
-	env.Handle(impatient(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	env.Handle(impatient(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		runs.Add(1)
 		return fixture.Effect(ctx, tx, d)
 	})))
@@ -366,10 +366,10 @@ func TestRunThatWaitsInVainTimesOut(t *testing.T) {
 	if _, err := stranger.Exec(t.Context(), `insert into mesh.inbox (subscription, consumer, event_type, key, event_id) values ('orders', 'orders', 'order.created', 'k', 'x')`); err != nil {
 		t.Fatal(err)
 	}
-	sub := fixture.QuickRetries(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect))
+	sub := fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	// On a busy machine, the last run may time out too.
 	sub.Timeout = 500 * time.Millisecond
-	sub.MaxRetries = 1000
+	sub.MaxAttempts = 1000
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(fixture.Keyed("k"))[0].Row.ID
@@ -386,7 +386,7 @@ func TestRunThatWaitsInVainTimesOut(t *testing.T) {
 func TestPayloadThatDoesNotDecodeIsDeadAtOnce(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
-	env.Handle(outbox.Once(env.Pool, "orders", "order.created", func(context.Context, pgx.Tx, mesh.Delivery[[]int]) error { return nil }))
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.Route[[]int]{Consumer: "orders", Type: "order.created"}, func(context.Context, pgx.Tx, mesh.Delivery[[]int]) error { return nil }))
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(fixture.Keyed("k"))[0].Row.ID
 	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != mesh.CodeUndecodable || row.NextRetryAt != nil || fixture.InboxNotes(t, env) != 0 {
@@ -402,9 +402,9 @@ func TestOnceOfAnotherSchema(t *testing.T) {
 	if err := billing.Migrate(t.Context(), conn); err != nil {
 		t.Fatal(err)
 	}
-	env.Handle(outbox.OnceIn(billing, env.Pool, "orders", "order.created", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[any]) error {
+	env.Handle(outbox.Handle(outbox.New(env.Pool).WithSchema(billing), mesh.Route[any]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[any]) error {
 		return fixture.Effect(ctx, tx, mesh.Delivery[[]byte]{Event: d.Event, Subscription: d.Subscription})
-	}), billing.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect))
+	}), outbox.Handle(outbox.New(env.Pool).WithSchema(billing), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	env.Relay(outbox.RelayConfig{})
 	paid := meshtest.Event("orders")
 	paid.Type = "order.paid"
@@ -423,8 +423,8 @@ func TestWrongSettingsOfOnceAreReportedAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	ok := func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }
-	m.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, nil), outbox.Once[int](env.Pool, "bills", "bill.due", nil),
-		outbox.OnceRaw(nil, "mails", "x", ok), outbox.Schema("No").OnceRaw(env.Pool, "jobs", "x", ok), outbox.OnceRaw(env.Pool, "a b", "x", ok))
+	m.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), nil), outbox.Handle(outbox.New(env.Pool), mesh.Route[int]{Consumer: "bills", Type: "bill.due"}, nil),
+		outbox.Handle(outbox.New(nil), mesh.RawRoute("mails", "x"), ok), outbox.Schema("No").OnceRaw(env.Pool, "jobs", "x", ok), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("a b", "x"), ok))
 	err = m.Run(t.Context())
 	for _, want := range []string{"handler for orders", "handler for bills", "db of the handler", `schema must be`, "consumer must be"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

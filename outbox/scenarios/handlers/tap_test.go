@@ -73,8 +73,8 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 			return len(got[subscription+row.ID]) >= n
 		})
 	}
-	owner := fixture.QuickRetries(mesh.On("orders", "order.created", failTwice))
-	owner.MaxRetries = 2
+	owner := fixture.QuickRetries(mesh.Handle(mesh.Route[struct{}]{Consumer: "orders", Type: "order.created"}, failTwice))
+	owner.MaxAttempts = 2
 	m, _ := env.Handle(owner, mesh.Tap("search", owner))
 	meshtest.Await(t, "the durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == 2 })
 	env.Relay(outbox.RelayConfig{})

@@ -252,8 +252,8 @@ func TestEventThatHandlersWriteAgainKeepsItsActionAndIsNoClash(t *testing.T) {
 		s.start(forward(charged, "drafts"), forward(mesh.Route[int]{Consumer: "drafts", Type: "invoice"}, "books"))
 		var mu sync.Mutex
 		var ids, actions []string
-		s.shop.Handle(outbox.OnceRaw(s.shop.Pool, "books", "invoice", func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }),
-			mesh.Tap("partner", mesh.On("books", "invoice", func(_ context.Context, d mesh.Delivery[int]) error {
+		s.shop.Handle(outbox.Handle(outbox.New(s.shop.Pool), mesh.RawRoute("books", "invoice"), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }),
+			mesh.Tap("partner", mesh.Handle(mesh.Route[int]{Consumer: "books", Type: "invoice"}, func(_ context.Context, d mesh.Delivery[int]) error {
 				mu.Lock()
 				defer mu.Unlock()
 				ids = append(ids, d.ID)

@@ -3,6 +3,7 @@
 package recovery
 
 import (
+	"context"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -38,9 +39,9 @@ func TestWhatIsSeenSurvivesACrash(t *testing.T) {
 		var off string
 		return pool.QueryRow(t.Context(), `show synchronous_commit`).Scan(&off) == nil && off == "off"
 	})
-	var written outbox.Written
-	err = outbox.InTx(t.Context(), pool, func(tx pgx.Tx) (err error) {
-		written, err = outbox.Write(t.Context(), tx, meshtest.Event("orders"))
+	var written []outbox.Written
+	err = outbox.New(pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) (err error) {
+		written, err = outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders"))
 		return err
 	})
 	if err != nil {
@@ -53,7 +54,7 @@ func TestWhatIsSeenSurvivesACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	pool.Reset()
-	if _, _, err := outbox.Get(t.Context(), pool, written.Row.ID); err != nil {
+	if _, _, err := outbox.Get(t.Context(), pool, written[0].Row.ID); err != nil {
 		t.Errorf("the event was committed, and is lost: %v", err)
 	}
 }

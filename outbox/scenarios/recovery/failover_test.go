@@ -44,7 +44,7 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 			t.Cleanup(open)
 			var ran fixture.Runs
 			once := func(consumer string, failures int) mesh.Subscription {
-				return fixture.QuickRetries(outbox.OnceRaw(p.Pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+				return fixture.QuickRetries(outbox.Handle(outbox.New(p.Pool), mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 					<-gate
 					if ran.Add(d.ID) <= failures {
 						return errors.New("not yet")
@@ -144,7 +144,7 @@ func TestEffectsThatARestoredBackupLacksAreHadAgain(t *testing.T) {
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(open)
-	env.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		<-gate
 		return fixture.Effect(ctx, tx, d)
 	}))
@@ -199,7 +199,7 @@ func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 	env := fixture.WithEffects(t)
 	var ran fixture.Runs
 	orders := func() mesh.Subscription {
-		return fixture.QuickRetries(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		return fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			if ran.Add(d.ID) == 1 {
 				return errors.New("not yet")
 			}

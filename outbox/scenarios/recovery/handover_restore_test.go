@@ -28,7 +28,7 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 			t.Parallel()
 			r := fixture.NewRestorable(t)
 			l := withTapFirst(t, r.Env)
-			owner := outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, fixture.Effect)
+			owner := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 			if c.recorded { // a plain handler, whose success no inbox can verify
 				var ran fixture.Runs
 				owner = fixture.QuickRetries(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {

@@ -181,7 +181,7 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 		}
 		return errors.New("not yet")
 	})
-	sub.MaxRetries = 3
+	sub.MaxAttempts = 3
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 	l.Handle(sub)
 	for _, id := range ids {

@@ -18,7 +18,7 @@ func TestMarkProvesTheDatabaseOfASubscriberWhoseNotesArePurged(t *testing.T) {
 		s.shop.Relay(outbox.RelayConfig{})
 		// The wrong database has a mark too, and the subscriber has once run there.
 		for _, home := range []*meshtest.Env{s.shop, s.billing} {
-			_, stop := s.shop.Handle(outbox.OnceRaw(home.Pool, "billing", mesh.AnyType, noEffect))
+			_, stop := s.shop.Handle(outbox.Handle(outbox.New(home.Pool), mesh.RawRoute("billing", mesh.AnyType), noEffect))
 			s.handle(1)
 			stop()
 			_, err := home.Pool.Exec(s.t.Context(), `delete from mesh.inbox`)

@@ -114,7 +114,7 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
 	var ran fixture.Runs
-	m, _ := env.Handle(fixture.QuickRetries(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	m, _ := env.Handle(fixture.QuickRetries(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		switch n := ran.Add(d.ID); {
 		case d.AggregateID == "late" && n == 1:
 			return errors.New("not yet")

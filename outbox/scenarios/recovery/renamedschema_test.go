@@ -40,13 +40,13 @@ func TestConsumerThatWasRenamedWithItsOwnerIsToldToKeepItsName(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	m := env.NewMesh()
-	if err := m.Place(t.Context(), outbox.OnceRaw(env.Pool, "wallet", mesh.AnyType, fixture.Effect)); err != nil {
+	if err := m.Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("wallet", mesh.AnyType), fixture.Effect)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := fixture.Operator(env, m).Move(t.Context(), mesh.Move{From: "wallet", To: "purse"}, outbox.MoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	err := m.Place(t.Context(), outbox.OnceRaw(env.Pool, "purse", mesh.AnyType, fixture.Effect))
+	err := m.Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("purse", mesh.AnyType), fixture.Effect))
 	if want := `keep consumer wallet in its routes and set Subscription.Name to "purse"`; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v; want the advice to %s", err, want)
 	}

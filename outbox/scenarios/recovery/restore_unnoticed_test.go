@@ -23,13 +23,13 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
 	var ran fixture.Runs
-	ordered := outbox.OnceRaw(r.Pool, "ledger", mesh.AnyType, fixture.Effect)
+	ordered := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("ledger", mesh.AnyType), fixture.Effect)
 	ordered.Ordered = true
 	local := []mesh.Subscription{
 		ordered,
-		outbox.OnceRaw(fixture.WrappedPool{Pool: r.Pool}, "orders", mesh.AnyType, fixture.Effect),
-		outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, fixture.Effect),
-		fixture.QuickRetries(outbox.OnceRaw(r.Pool, "retried", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		outbox.Handle(outbox.New(fixture.WrappedPool{Pool: r.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect),
+		outbox.Handle(outbox.New(r.Pool).WithSchema("billing"), mesh.RawRoute("bills", mesh.AnyType), fixture.Effect),
+		fixture.QuickRetries(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("retried", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			if ran.Add(d.ID) == 1 {
 				return errors.New("not yet")
 			}
@@ -38,7 +38,7 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	}
 	elsewhere := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	fixture.EffectTable(t, elsewhere)
-	all := append(local, fixture.PlainHandler("mail"), outbox.OnceRaw(elsewhere.Pool, "stock", mesh.AnyType, fixture.Effect))
+	all := append(local, fixture.PlainHandler("mail"), outbox.Handle(outbox.New(elsewhere.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect))
 	ids := r.PublishAndStop(all...)
 	r.BackUp()
 	r.HandleAll(all...)
@@ -52,7 +52,7 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 func TestOnceEffectsOfReleasedHandlersAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
-	subs := []mesh.Subscription{outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, fixture.Effect), fixture.PlainHandler("mail")}
+	subs := []mesh.Subscription{outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect), fixture.PlainHandler("mail")}
 	r.Write(meshtest.Event("orders"), meshtest.Event("mail"))
 	r.SettleAll(subs...)
 	ids := r.PublishAndStop(subs...)
@@ -69,7 +69,7 @@ func TestOnceEffectsOfReleasedHandlersAfterAnUnnoticedRestoreAreHadAgain(t *test
 func TestUnreadableInboxOfAnotherSchemaDoesNotStopTheRelay(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
-	bills := outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, fixture.Effect)
+	bills := outbox.Handle(outbox.New(r.Pool).WithSchema("billing"), mesh.RawRoute("bills", mesh.AnyType), fixture.Effect)
 	ids := r.PublishAndStop(bills)
 	r.HandleAll(bills)
 	exec(t, r.Env, `create role relay; grant usage on schema mesh to relay; grant all on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
@@ -96,12 +96,12 @@ func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 			elsewhere := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 			fixture.EffectTable(t, elsewhere)
 			subs := []mesh.Subscription{
-				outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, fixture.Effect), outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, fixture.Effect),
-				fixture.PlainHandler("mail"), outbox.OnceRaw(elsewhere.Pool, "stock", mesh.AnyType, fixture.Effect),
+				outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect), outbox.Handle(outbox.New(r.Pool).WithSchema("billing"), mesh.RawRoute("bills", mesh.AnyType), fixture.Effect),
+				fixture.PlainHandler("mail"), outbox.Handle(outbox.New(elsewhere.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect),
 			}
 			// Mail and stock have notes here from an earlier version of their handlers.
 			r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
-			r.SettleAll(outbox.OnceRaw(r.Pool, "mail", mesh.AnyType, fixture.Effect), outbox.OnceRaw(r.Pool, "stock", mesh.AnyType, fixture.Effect))
+			r.SettleAll(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("mail", mesh.AnyType), fixture.Effect), outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect))
 			if released {
 				r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
 				r.SettleAll(subs...)

@@ -84,7 +84,7 @@ func TestEventOfATransactionThatOutlivesARestartOfTheNumbersKeepsItsPlace(t *tes
 	slow := fixture.Begin(t, env.Pool)
 	event := meshtest.Event("orders")
 	event.AggregateID = "one"
-	late, err := outbox.Write(t.Context(), slow, event)
+	late, err := outbox.New(nil).Write(t.Context(), slow, event)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,8 +98,8 @@ func TestEventOfATransactionThatOutlivesARestartOfTheNumbersKeepsItsPlace(t *tes
 		t.Fatal(err)
 	}
 	younger := env.Write(event)[0].Row
-	if first, second := <-handled, <-handled; first != late.Row.ID || second != younger.ID {
-		t.Errorf("%s and %s were handled, not %s and %s", first, second, late.Row.ID, younger.ID)
+	if first, second := <-handled, <-handled; first != late[0].Row.ID || second != younger.ID {
+		t.Errorf("%s and %s were handled, not %s and %s", first, second, late[0].Row.ID, younger.ID)
 	}
 }
 

@@ -40,7 +40,7 @@ func TestLongScanStopsNoOtherSubscriberAndNoUnorderedOne(t *testing.T) {
 			insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, attempt, settled_at)
 			select gen_random_uuid(), 'billing', 'order.placed', 'order', 'old', '0', 'text/plain', 't', 'skipped', 1, now() from generate_series(1, 2000)`)
 		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
-		stock := outbox.OnceRaw(s.billing.Pool, "stock", mesh.AnyType, noEffect)
+		stock := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stock", mesh.AnyType), noEffect)
 		stock.Ordered = true
 		s.start(stock)()
 		s.lose(s.subscription())
@@ -84,10 +84,10 @@ func TestRepairEndsOrIsRefusedWithASmallMaxPayload(t *testing.T) {
 			for i := range subscribers {
 				events = append(events, meshtest.Event(fmt.Sprint(name, i)))
 				for n := range 40 { // many long types fill the message with few subscribers
-					sub := outbox.OnceRaw(s.billing.Pool, fmt.Sprint(name, i), fmt.Sprintf("order.t%078d", n), noEffect)
+					sub := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute(fmt.Sprint(name, i), fmt.Sprintf("order.t%078d", n)), noEffect)
 					subs = append(subs, sub)
 				}
-				subs = append(subs, outbox.OnceRaw(s.billing.Pool, fmt.Sprint(name, i), "order.created", noEffect))
+				subs = append(subs, outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute(fmt.Sprint(name, i), "order.created"), noEffect))
 			}
 			stop := s.start(subs...)
 			s.backUp()
@@ -159,7 +159,7 @@ func TestSecondRestoredDumpKeepsTheLossOfAStoppedSubscriber(t *testing.T) {
 		s.lose(s.subscription())
 		s.moveTo("second")
 		time.Sleep(2 * marks.Margin)
-		stock := outbox.OnceRaw(s.billing.Pool, "stock", mesh.AnyType, noEffect)
+		stock := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stock", mesh.AnyType), noEffect)
 		s.start(stock)()
 		exec(s.t, s.billing, `drop table backup_0, backup_1, backup_2`)
 		s.backUp()
@@ -302,11 +302,11 @@ func TestRepairNamesAMoveSinceTheBackup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
 				s.shop.Relay(outbox.RelayConfig{})
-				s.start(outbox.OnceRaw(s.billing.Pool, "stock", mesh.AnyType, noEffect))()
+				s.start(outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stock", mesh.AnyType), noEffect))()
 				if lost {
 					s.backUp()
 				}
-				_, stop := s.shop.Handle(outbox.OnceRaw(s.shop.Pool, "billing", mesh.AnyType, noEffect))
+				_, stop := s.shop.Handle(outbox.Handle(outbox.New(s.shop.Pool), mesh.RawRoute("billing", mesh.AnyType), noEffect))
 				s.handle(1)
 				stop()
 				into := outbox.MoveOptions{ToInbox: outbox.Database{DB: s.billing.Pool}}
@@ -352,7 +352,7 @@ func TestVanishedEventsNameWhoGetsThemTwice(t *testing.T) {
 		}
 		// This tap stands in for the router, so that no webhook is sent.
 		ignore := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
-		s.start(meshaccess.Private.BuiltIn(mesh.Tap(endpoints.RouterOf(endpoints.TopicsConsumer), mesh.OnRaw(endpoints.TopicsConsumer, mesh.AnyType, ignore))))
+		s.start(meshaccess.Private.BuiltIn(mesh.Tap(endpoints.RouterOf(endpoints.TopicsConsumer), mesh.Handle(mesh.RawRoute(endpoints.TopicsConsumer, mesh.AnyType), ignore))))
 		_, stopRelay := s.billing.Relay(outbox.RelayConfig{})
 		const publish = `select mesh.publish('invoice.issued', 'invoice', '1', '1', idempotency_key => 'invoice:1')`
 		exec(s.t, s.billing, publish)
@@ -390,7 +390,7 @@ func TestVanishedEventsNameWhoGetsThemTwice(t *testing.T) {
 
 func TestVanishedLeavesOutOnlyARequestThatItsFlowHasSentAgain(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.start(outbox.OnceRaw(s.billing.Pool, "payments", mesh.AnyType, noEffect))
+		s.start(outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("payments", mesh.AnyType), noEffect))
 		request := func(key, op string) mesh.Event {
 			e := meshtest.Event("payments")
 			e.Headers = map[string]string{flowstate.HeaderKey: key, flowstate.HeaderOp: op}

@@ -17,7 +17,6 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/private/outboxaccess"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -171,7 +170,7 @@ func TestLostEffectsAreNoticedAndComeBackOnce(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		var plainRuns atomic.Int64
-		plain := mesh.On("billing", "order.viewed", func(context.Context, mesh.Delivery[int]) error {
+		plain := mesh.Handle(mesh.Route[int]{Consumer: "billing", Type: "order.viewed"}, func(context.Context, mesh.Delivery[int]) error {
 			plainRuns.Add(1)
 			return nil
 		})
@@ -323,10 +322,6 @@ func TestOwnersRefillHasTheEventsThatWaitedAtTheBackupAndEndsTheAlarm(t *testing
 		}
 		refill(time.Now().Add(-time.Second))
 		s.expectAlarm(true)
-		sentOnly := true // leaves out the three that waited
-		_, _, err := outboxaccess.Private.Refill(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh()), "billing", "billing", backedUp, time.Now(), outbox.RefillOptions{}, sentOnly)
-		requireNoError(s.t, err)
-		s.expectAlarm(true)
 		refill(backedUp)
 		s.expectAlarm(false)
 		s.expectEntries(false)
@@ -473,7 +468,7 @@ func TestTapIsToldItsRefill(t *testing.T) {
 		backedUp := s.lose(sub)
 		s.start(sub)
 		s.expectAlarm(true)
-		s.expectNotRepaired(s.recover(repair.Options{}).Subscribers[0], "jetmesh subs refill audit --consumer billing --from")
+		s.expectNotRepaired(s.recover(repair.Options{}).Subscribers[0], "jetmesh subs resend audit --subscriber billing --from")
 		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "audit", "billing", backedUp.Add(-2*time.Hour), time.Now(), outbox.RefillOptions{})
 		requireNoError(s.t, err)
 		time.Sleep(time.Second)
@@ -564,7 +559,7 @@ func TestFailoverRaisesTheAlarmOnlyIfItLosesWork(t *testing.T) {
 func TestRepairCoversTheHandlersOfTwoClientsOfOneDatabase(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
-		subs := []mesh.Subscription{s.subscription(), outbox.Once(fixture.WrappedPool{Pool: pgtest.Open(s.t, s.billing.Pool.Config())}, "billing", "order.paid", enter)}
+		subs := []mesh.Subscription{s.subscription(), outbox.Handle(outbox.New(fixture.WrappedPool{Pool: pgtest.Open(s.t, s.billing.Pool.Config())}), mesh.Route[int]{Consumer: "billing", Type: "order.paid"}, enter)}
 		stop := s.start(subs...)
 		s.backUp()
 		s.written++
@@ -610,7 +605,7 @@ func TestCopyBesideItsOriginalRaisesNoAlarm(t *testing.T) {
 		split := meshtest.On(s.t, faketime.Pool(s.t), s.shop.NC)
 		exec(s.t, split, `delete from mesh.mark`)
 		exec(s.t, split, `insert into mesh.mark select * from json_populate_record(null::mesh.mark, $1::text::json)`, mark)
-		split.Handle(outbox.OnceRaw(split.Pool, "dunning", mesh.AnyType, fixture.Effect))
+		split.Handle(outbox.Handle(outbox.New(split.Pool), mesh.RawRoute("dunning", mesh.AnyType), fixture.Effect))
 		for range 3 {
 			s.handle(1)
 			s.expectAlarm(false)

@@ -210,7 +210,7 @@ func TestStandbyThatLacksOnlyAParticipantsCommitTellsTheFlows(t *testing.T) {
 	eachServer(t, func(t *testing.T, p *loggedPair) {
 		other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), p.NC)
 		other.Relay(outbox.RelayConfig{})
-		p.Handle(outbox.OnceRaw(p.Pool, "stock", mesh.AnyType, fixture.Effect))
+		p.Handle(outbox.Handle(outbox.New(p.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect))
 		p.killRelay(t)
 		p.Part(t)
 		other.AwaitStatus(other.Write(meshtest.Event("stock"))[0].Row.ID, outbox.StatusDispatched)

@@ -72,7 +72,7 @@ func TestOrderedSubscriberWaitsForRecoverAfterARestoreUnderIt(t *testing.T) {
 					sub = sqlSubscription(s)
 				}
 				sub.Ordered = true
-				viewed := outbox.OnceRaw(s.billing.Pool, "stats", "order.viewed", func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
+				viewed := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stats", "order.viewed"), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
 				s.start(sub, viewed)
 				s.handle(2)
 				backup := takeSnapshot(s.t, s.billing, restoredTables...)
