@@ -10,7 +10,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -63,9 +62,6 @@ func (in *writeInput) takeDebounce(i int) error {
 
 // defaultDebounceKey has a control character, so that no explicit key equals it. Two tenants may use one id.
 func defaultDebounceKey(e *mesh.Event) string {
-	if compat.DebounceKey.Old() {
-		return e.AggregateID
-	}
 	key := e.AggregateType + "\x1f" + e.AggregateID
 	if name := tenant.Of(e.Headers); name != "" {
 		key += "\x1f" + tenant.Digest(name)

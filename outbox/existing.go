@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/tenant"
@@ -78,7 +77,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			}
 		}
 		written[i].Row = *r
-		otherTenant := !tenant.Equal(r.Headers, e.Headers) && !compat.TenantDiffers.Old()
+		otherTenant := !tenant.Equal(r.Headers, e.Headers)
 		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || otherTenant
 		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
 		if r.ID == lineage.FromContext(ctx).ID {

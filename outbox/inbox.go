@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -117,7 +118,8 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 			return nil
 		}
 		if time.Since(began) > wait {
-			return refuseMove("after %s, %d handlers still have a transaction open in %s: nothing was changed; wait longer", wait, len(open), d.name())
+			return refuseMove("after %s, %s a transaction open in %s: nothing was changed; wait longer", wait,
+				quantity.Phrase(len(open), "handler still has", "handlers still have"), d.name())
 		}
 		if err := store.Throttle(ctx, 50*time.Millisecond); err != nil {
 			return err

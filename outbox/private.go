@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/identity"
@@ -24,9 +26,13 @@ func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return 
 
 func (private) RefuseReplaced(ctx context.Context, o Operator) error { return o.refuseReplaced(ctx) }
 
-func (private) Refill(ctx context.Context, o Operator, subscription, consumer string, from, to time.Time, opts RefillOptions, sentOnly bool) (Refilled, int, error) {
-	done, err := o.refill(ctx, subscription, consumer, from, to, opts, sentOnly)
+func (private) Refill(ctx context.Context, o Operator, subscription, consumer string, from, to time.Time, opts RefillOptions, _ bool) (Refilled, int, error) {
+	done, err := o.refill(ctx, subscription, consumer, from, to, opts)
 	return done.Refilled, done.sentEarlier, err
+}
+
+func (private) InTx(ctx context.Context, db Beginner, fn func(pgx.Tx) error) error {
+	return New(db).run(ctx, fn)
 }
 
 func (private) CopyNotes(ctx context.Context, o Operator, from, to, consumer string) error {

@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/natsx/hookstream"
@@ -61,7 +60,7 @@ const refillRows = `
 select ` + rowColumns + ` from (
 	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows between unbounded preceding and 1 preceding) as before from (
 		select * from {{schema}}.outbox
-		where consumer = $1 and seq > $2 and (published_at >= $3 or not $11 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
+		where consumer = $1 and seq > $2 and (published_at >= $3 or not $7 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
 			and (coalesce(cardinality($8::text[]), 0) = 0 or event_type = any($8)) and $9 in ('', aggregate_type) and $10 in ('', aggregate_id)
 		order by seq limit $5
 	) r
@@ -85,7 +84,7 @@ select ` + rowColumns + ` from (
 //
 // After an error it is safe to run again: events sent within the server's dedupe window are not sent twice.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
-	done, err := o.refill(ctx, subscription, consumer, from, to, opts, compat.RefillFrom.Old())
+	done, err := o.refill(ctx, subscription, consumer, from, to, opts)
 	return done.Refilled, err
 }
 
@@ -94,8 +93,7 @@ type refillResult struct {
 	sentEarlier int // events that were first sent before the span
 }
 
-// refill is Refill. With sentOnly, an owner does not get the events that were sent before from.
-func (o Operator) refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions, sentOnly bool) (refillResult, error) {
+func (o Operator) refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (refillResult, error) {
 	var done refillResult
 	if err := o.schema().Check(); err != nil {
 		return done, err
@@ -150,7 +148,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 	}
 	for seq := int64(0); ; {
 		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap,
-			opts.Types, opts.AggregateType, opts.AggregateID, tap || sentOnly)
+			opts.Types, opts.AggregateType, opts.AggregateID)
 		if err == nil {
 			batch, err = o.schema().withSharedPayloads(ctx, o.db(), batch)
 		}
@@ -162,7 +160,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 				err = checked.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
 			}
 			if err == nil && done.Purged == 0 && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
-				err = checked.noteRefill(ctx, &s, consumer, from, to, sentOnly)
+				err = checked.noteRefill(ctx, &s, consumer, from, to)
 			}
 			return done, err
 		}
@@ -224,12 +222,12 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 // selectLastLeftOut finds when the last event was settled that a refill from $2 leaves out, or that was purged. The time of
 // a purge is rounded up, but the purged rows are older than those that are left.
 const selectLastLeftOut = `
-select coalesce(max(settled_at) filter (where settled_at < $2 or $3 and published_at < $2), (
+select coalesce(max(settled_at) filter (where settled_at < $2), (
 	select least((purged_written ->> $1)::timestamptz, min(o.settled_at)) from {{schema}}.meta where purged_written ? $1))
 from {{schema}}.outbox o where consumer = $1::text and status = 'dispatched'`
 
 // noteRefill ends the alarm of a restored database whose loss the refill has covered.
-func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time, sentOnly bool) error {
+func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time) error {
 	if hookstream.IsWebhooks(s.Name) || s.Queue != nil {
 		return nil
 	}
@@ -238,7 +236,7 @@ func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionSta
 		return err
 	}
 	var leftOut pgtype.Timestamptz
-	if err := o.db().QueryRow(ctx, o.schema().SQL(selectLastLeftOut), consumer, from, sentOnly).Scan(&leftOut); err != nil {
+	if err := o.db().QueryRow(ctx, o.schema().SQL(selectLastLeftOut), consumer, from).Scan(&leftOut); err != nil {
 		return fmt.Errorf("outbox: look for events of %s before the refill: %w", consumer, err)
 	}
 	reader := marks.Reader{Subscription: s.Name, Consumer: consumer, Tap: s.Kind == mesh.KindTap}

@@ -220,7 +220,7 @@ func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 	p := l.Parts[source]
 	o, known := s.outboxes[source]
 	refill := func(flag string, from time.Time) string {
-		return fmt.Sprintf("with the database of outbox %s, run `jetmesh subs refill %s %s--consumer %s --from %s`",
+		return fmt.Sprintf("with the database of outbox %s, run `jetmesh subs resend %s %s--subscriber %s --from %s`",
 			name, l.Subscription, flag, l.Consumer, stamp(from.Add(-marks.Margin)))
 	}
 	switch {
@@ -246,7 +246,7 @@ func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 // addConsequences names what is wrong even after the events are back.
 func (row *Subscriber) addConsequences(l *marks.Loss) {
 	if row.Exhausted > 0 {
-		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("%d of its events were exhausted this time. Replay or skip them: `jetmesh events ls --consumer %s --status exhausted`.", row.Exhausted, l.Consumer))
+		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("%d of its events were exhausted this time. Replay or skip them: `jetmesh events ls --subscriber %s --status exhausted`.", row.Exhausted, l.Consumer))
 	}
 	if row.OutOfOrder {
 		what := "The order is lost: it has handled newer events before the lost ones."

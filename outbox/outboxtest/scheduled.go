@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
@@ -32,7 +31,7 @@ func (e *Env) Advance(d time.Duration) {
 		e.tb.Fatalf("outboxtest: Advance(%s): the duration must not be negative", d)
 	}
 	handles := e.relaying || slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !meshaccess.Private.IsTask(s) })
-	if !handles || compat.TestAdvance.Old() {
+	if !handles {
 		e.start(meshaccess.Private.IsTask) // declares the recurring events
 		e.logLateDeadlines()
 		e.pass(d, nil)

@@ -3,8 +3,6 @@ package outboxtest
 import (
 	"slices"
 	"time"
-
-	"jetmesh/internal/compat"
 )
 
 const (
@@ -55,7 +53,7 @@ func (tt *timetable) stopsAt(t timer, left time.Duration) bool {
 func (tt *timetable) spareUndos(timers []timer) (others []timer) {
 	for _, t := range timers {
 		switch {
-		case !t.endsUndo || tt.initial[t.id] || compat.TestAdvanceUndo.Old():
+		case !t.endsUndo || tt.initial[t.id]:
 			others = append(others, t)
 		case !slices.Contains(tt.spared, t.id):
 			tt.spared = append(tt.spared, t.id)

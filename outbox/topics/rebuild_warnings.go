@@ -12,13 +12,13 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -37,14 +37,14 @@ func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mes
 	if err != nil {
 		return nil, err
 	}
-	if marks := stored[0].Marks; marks.Wrote > marks.Emptied && !compat.ResetWrites.Old() {
+	if marks := stored[0].Marks; marks.Wrote > marks.Emptied {
 		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other subscribers then handle those twice. "+
 			"A key made from d.PublishedID() prevents that only while the first event is kept, 7 days by default.")
 	}
 	if at := stored[0].Marks.EditedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))
 	}
-	if at := stored[0].Marks.SkippedAt; at.After(result.Start) && !compat.ResetSkips.Old() {
+	if at := stored[0].Marks.SkippedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has skipped or marked as done, the last on %s, are delivered again.", at.Format(time.DateOnly)))
 	}
 	reports, err := o.store().NamedReports(ctx)
@@ -77,7 +77,7 @@ func (o Operator) uncopiedWarning(ctx context.Context, result *Rebuilt) ([]strin
 	if lag == 0 || result.Start.IsZero() {
 		return nil, err
 	}
-	return []string{fmt.Sprintf("Of the %d events that had no copy yet, those from before the start are not delivered.", lag)}, err
+	return []string{fmt.Sprintf("%s had no copy yet. Those from before the start are not delivered.", quantity.Of(lag, "event"))}, err
 }
 
 // listeners returns the taps and webhook queues that get a consumer's events.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/eventstate"
@@ -23,6 +25,8 @@ var Private = sibling.Outbox.(interface {
 	// leaves them out.
 	Refill(ctx context.Context, o outbox.Operator, subscription, consumer string, from, to time.Time, opts outbox.RefillOptions,
 		sentOnly bool) (done outbox.Refilled, sentEarlier int, err error)
+	// InTx is [outbox.Client.InTx], but leaves the choice of a trace id to the transaction's first event.
+	InTx(ctx context.Context, db outbox.Beginner, fn func(pgx.Tx) error) error
 	// Waits returns why rows wait for another run, by their seq. It leaves out the rows that do not say.
 	Waits(ctx context.Context, s outbox.Schema, db outbox.Querier, seqs []int64) (map[int64]eventstate.StoredWait, error)
 	// CopyNotes copies a consumer's inbox notes from one subscription to another, in the operator's database.

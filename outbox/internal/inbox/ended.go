@@ -25,7 +25,7 @@ func (e earlyCommit) ErrorCode() string { return sibling.CodeCommittedEarly }
 
 func (e earlyCommit) Error() string {
 	return "outbox: the handler committed tx and then failed. Finish the event by hand and skip it, " +
-		"or mark it as done and repeat it with `jetmesh subs refill --owner --forget-notes`; " + string(e)
+		"or mark it as done and repeat it with `jetmesh subs resend --owner --forget-notes`; " + string(e)
 }
 
 func failedAfterCommit(failure string) error {

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/identity"
@@ -71,7 +70,7 @@ func (n Note) key() string {
 }
 
 func (n Note) keysToTry() []string {
-	if n.byID || compat.SharedKey.Old() {
+	if n.byID {
 		return []string{n.key()}
 	}
 	return Keys(n.Event)

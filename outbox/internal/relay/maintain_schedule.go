@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
@@ -146,7 +145,7 @@ end $$`
 // event that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
 var finishDueEvents = `
 with copied as materialized (
-	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type and (o.same_aggregate or $1)) as arrived
+	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type and o.same_aggregate) as arrived
 	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])
 ),
 deleted as (
@@ -194,7 +193,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool, only []string) (m due
 		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
 	}
 	batch.Queue(r.cfg.Schema.SQL(copyDueEvents))
-	batch.Queue(r.cfg.Schema.SQL(finishDueEvents), compat.ScheduledKey.Old()).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
+	batch.Queue(r.cfg.Schema.SQL(finishDueEvents)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
 	if err := r.db.Send(ctx, batch); err != nil {
 		return dueBatch{recurring: m.recurring, next: m.next}, err
 	}

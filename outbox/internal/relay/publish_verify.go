@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
@@ -137,7 +136,7 @@ func sameAction(a, b *mesh.Event) bool {
 func sameTarget(a, b *mesh.Event) bool {
 	sameAggregate := a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
 		!tenant.Differ(tenant.Of(a.Headers), tenant.Of(b.Headers))
-	return a.Consumer == b.Consumer && a.Type == b.Type && (sameAggregate || compat.SharedKey.Old())
+	return a.Consumer == b.Consumer && a.Type == b.Type && sameAggregate
 }
 
 // skipDuplicate settles a row whose action another outbox has published.

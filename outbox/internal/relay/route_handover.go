@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -120,26 +119,12 @@ func (h *handover) openMessages(ctx context.Context, durable string) (owner stri
 	if err != nil || !found {
 		return "", open, err
 	}
-	answered, err := h.finishedUpTo(ctx, d, info.State.LastSeq)
-	if err != nil {
-		return "", open, err
+	// The ack floor would be safe too, but a retry of any other event can hold it back for hours.
+	answered := d.Delivered
+	if d.Lag() == 0 {
+		answered = info.State.LastSeq
 	}
 	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitStoredOutcomes(ctx)
-}
-
-// finishedUpTo returns the sequence up to which an owner will run no more handlers for unowned messages. The ack floor
-// is a safe answer, but a retry of any other event can hold it back for hours. So if the owner's processes skip unowned
-// messages, finishedUpTo returns the last delivered sequence instead.
-func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64) (uint64, error) {
-	if d.Lag() == 0 {
-		return last, nil
-	}
-	if d.AckPending > 0 {
-		if skips, err := meshaccess.Engine(h.m).Registry.SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
-			return d.AckFloor, err
-		}
-	}
-	return d.Delivered, nil
 }
 
 // awaitStoredOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message

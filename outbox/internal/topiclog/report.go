@@ -67,7 +67,6 @@ func (l *Log) report(ctx context.Context) (err error) {
 	}
 	report := s.report.Fit(l.maxReportBytes(), l.subscribed())
 	report.At = l.Mesh.Now()
-	report.TakesCopyRequests = true
 	if failure := l.store.PutReport(ctx, report); failure != nil {
 		return errors.Join(err, failure)
 	}

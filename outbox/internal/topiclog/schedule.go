@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/tenant"
 	"jetmesh/outbox/internal/store"
@@ -73,7 +72,7 @@ with due as (
 	returning *
 ),
 checked as materialized (
-	select s.*, case when e.id is not null then e.event_type = s.event_type and (` + store.SameAggregate + ` or $2) end as key_held,
+	select s.*, case when e.id is not null then e.event_type = s.event_type and (` + store.SameAggregate + `) end as key_held,
 		(select e.event_type = s.event_type from {{schema}}.topic_event e where e.id = s.id) as id_held,
 		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key || case when e.event_type = s.event_type
 			then jsonb_build_array(s.aggregate_type, s.aggregate_id, s.headers ->> '` + tenant.Header + `')::text else '' end, 'UTF8')), 'hex'), 32) as digest
@@ -131,7 +130,7 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	s.topicsInUse.Store(true)
 	var moved, rekeyed int
 	batch := s.begin(dueLockTimeout)
-	s.queue(batch, enterLog, []any{store.UUIDs(ids), compat.ScheduledKey.Old()}, []any{&moved, &rekeyed, &id}, nil)
+	s.queue(batch, enterLog, []any{store.UUIDs(ids)}, []any{&moved, &rekeyed, &id}, nil)
 	err = s.commit(ctx, batch)
 	switch {
 	case keyInUse(err):
