@@ -7,10 +7,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/admin/api"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/audit"
-	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
@@ -48,22 +46,4 @@ func (private) Record(ctx context.Context, a *Audit, e client.AuditEntry, action
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // record the outcome even if the action was interrupted
 	defer cancel()
 	return cmp.Or(err, a.log.Write(ending, e))
-}
-
-// An AuditFilter selects audit entries. An entry must match every field that is set.
-type AuditFilter struct {
-	Actor, Target, Outcome string
-	From, To               time.Time // From is inclusive, To is exclusive
-}
-
-// List returns a page of entries, newest first, and the cursor of the next page. limit is 1 to 200. A page can be short
-// or even empty although there is a next cursor.
-//
-// Deprecated: call the API with package client.
-func (a *Audit) List(ctx context.Context, f AuditFilter, limit int, cursor string) (page []api.AuditEntry, next string, err error) {
-	found, next, err := a.log.List(ctx, audit.Filter(f), limit, cursor)
-	if err == nil && found != nil {
-		err = render.ViaJSON(found, &page)
-	}
-	return page, next, err
 }

@@ -18,8 +18,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/admin/api"
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
@@ -69,13 +70,13 @@ func init() {
 	os.Exit(1)
 }
 
-func getJob(tb testing.TB, s *Service, id string) api.Job {
+func getJob(tb testing.TB, s *jobsServer, id string) client.Job {
 	tb.Helper()
-	r, err := s.GetJob(tb.Context(), api.GetJobRequestObject{Id: id})
+	r, err := s.Bulk.GetJob(tb.Context(), byID{Id: id})
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return r.(api.GetJob200JSONResponse).Body
+	return r.Body.(client.Job)
 }
 
 // The process that works on a job is killed in the middle; two others are there. Meanwhile other events fail.
@@ -88,9 +89,9 @@ func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 	s := jobsService(t, env)
 	const n = 1500
 	chosen := failed(t, env, "orders", n)
-	job := replayEvents(t, s, api.EventReplayBatch{Filter: &api.EventFilter{Consumer: "orders"}, PerSecond: 800, Reason: "it is back"})
-	if job.Total != n || job.Replayed != 0 || job.State != api.JobStateRunning {
-		t.Fatalf("got job %+v; want Total %v, Replayed 0, State %v", job, n, api.JobStateRunning)
+	job := replayEvents(t, s, eventBatch{Filter: &client.EventFilter{Consumer: client.Values{"orders"}}, PerSecond: 800, Reason: "it is back"})
+	if job.Total != n || job.Replayed != 0 || job.State != client.JobStateRunning {
+		t.Fatalf("got job %+v; want Total %v, Replayed 0, State %v", job, n, client.JobStateRunning)
 	}
 	late := failed(t, env, "orders", 20)
 
@@ -111,8 +112,8 @@ func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 	other := jobsService(t, env)
 	env.Run("jobs", s.Jobs.Run)
 	env.Run("other jobs", other.Jobs.Run)
-	if got := awaitJob(t, other, job.Id); got.State != api.JobStateSucceeded || got.Done != n || got.Replayed != n || got.RefusedCount != 0 || got.Reason != "it is back" {
-		t.Errorf("got job %+v; want State %v, Done %v, Replayed %v, RefusedCount 0, Reason \"it is back\"", got, api.JobStateSucceeded, n, n)
+	if got := awaitJob(t, other, job.Id); got.State != client.JobStateSucceeded || got.Done != n || got.Replayed != n || got.RefusedCount != 0 || got.Reason != "it is back" {
+		t.Errorf("got job %+v; want State %v, Done %v, Replayed %v, RefusedCount 0, Reason \"it is back\"", got, client.JobStateSucceeded, n, n)
 	}
 	env.AwaitCount(outbox.StatusDispatched, n)
 	for _, id := range chosen {
@@ -143,20 +144,20 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	if _, err := s.Operator.Dispatch(t.Context(), done, outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	batch := api.EventReplayBatch{Ids: append(slices.Clone(ids), unknown, "no-id", ids[5])}
+	batch := eventBatch{Ids: append(slices.Clone(ids), unknown, "no-id", ids[5])}
 	batch.DryRun = true
-	r, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &batch})
+	r, err := s.Bulk.ReplayEvents(t.Context(), bulk.EventBatch{Body: &batch})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := r.(api.ReplayEvents200JSONResponse); p.Count != 5 || len(p.Refused) != 3 || p.Refused[0].Id != done || p.Refused[0].Status != outbox.StatusDispatched {
+	if p := r.Body.(client.BatchPreview); p.Count != 5 || len(p.Refused) != 3 || p.Refused[0].Id != done || p.Refused[0].Status != outbox.StatusDispatched {
 		t.Errorf("got dry run %+v; want Count 5, 3 Refused, Refused[0].Id %v, Refused[0].Status %v", p, done, outbox.StatusDispatched)
 	}
 	if n := env.Count(outbox.StatusFailed); n != 5 {
 		t.Errorf("%d failed after the dry run", n)
 	}
-	r, err = s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{DryRun: true, Filter: &api.EventFilter{Status: "failed"}}})
-	if p := r.(api.ReplayEvents200JSONResponse); err != nil || p.Count != 5 || len(p.Refused) != 0 {
+	r, err = s.Bulk.ReplayEvents(t.Context(), bulk.EventBatch{Body: &eventBatch{DryRun: true, Filter: &client.EventFilter{Status: client.Values{"failed"}}}})
+	if p := r.Body.(client.BatchPreview); err != nil || p.Count != 5 || len(p.Refused) != 0 {
 		t.Errorf("got dry run %+v, %v; want Count 5, 0 Refused", p, err)
 	}
 	batch.DryRun = false
@@ -166,8 +167,8 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	}
 	env.Run("jobs", s.Jobs.Run)
 	got := awaitJob(t, s, job.Id)
-	if got.State != api.JobStateSucceeded || got.Total != 8 || got.Done != 8 || got.Replayed != 4 || got.RefusedCount != 4 || len(got.Refused) != 4 {
-		t.Fatalf("got job %+v; want State %v, Total 8, Done 8, Replayed 4, RefusedCount 4, 4 Refused", got, api.JobStateSucceeded)
+	if got.State != client.JobStateSucceeded || got.Total != 8 || got.Done != 8 || got.Replayed != 4 || got.RefusedCount != 4 || len(got.Refused) != 4 {
+		t.Fatalf("got job %+v; want State %v, Total 8, Done 8, Replayed 4, RefusedCount 4, 4 Refused", got, client.JobStateSucceeded)
 	}
 	why := map[string]string{}
 	for _, f := range got.Refused {
@@ -184,23 +185,23 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatched, 5)
 
 	// A filter finds the skipped one; a list of jobs shows both, the latest first.
-	second := awaitJob(t, s, replayEvents(t, s, api.EventReplayBatch{Filter: &api.EventFilter{Status: "skipped"}}).Id)
+	second := awaitJob(t, s, replayEvents(t, s, eventBatch{Filter: &client.EventFilter{Status: client.Values{"skipped"}}}).Id)
 	if second.Total != 1 || second.Replayed != 1 {
 		t.Errorf("got job %+v; want Total 1, Replayed 1", second)
 	}
-	page := func(cursor string) api.JobPage {
-		r, err := s.ListJobs(t.Context(), api.ListJobsRequestObject{Params: api.ListJobsParams{Limit: 1, Cursor: cursor}})
+	page := func(cursor string) client.JobPage {
+		r, err := s.Bulk.ListJobs(t.Context(), handler.In[client.ListJobsParams, handler.None]{Params: client.ListJobsParams{Limit: 1, Cursor: cursor}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return api.JobPage(r.(api.ListJobs200JSONResponse))
+		return r.Body.(client.JobPage)
 	}
 	first := page("")
 	rest := page(first.NextCursor)
 	if len(first.Items) != 1 || first.Items[0].Id != second.Id || len(rest.Items) != 1 || rest.Items[0].Id != job.Id || rest.NextCursor != "" {
 		t.Errorf("got jobs %+v, %+v; want 1 Items, Items[0].Id %v, 1 Items, Items[0].Id %v, NextCursor \"\"", first, rest, second.Id, job.Id)
 	}
-	if _, err := s.ReplayEvents(t.Context(), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{}}); problem.Of(err).Status != 422 {
+	if _, err := s.Bulk.ReplayEvents(t.Context(), bulk.EventBatch{Body: &eventBatch{}}); problem.Of(err).Status != 422 {
 		t.Errorf("neither ids nor a filter: got %v; want status 422", err)
 	}
 }
@@ -213,15 +214,15 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	env.Handle(h.on("orders"))
 	s := jobsService(t, env)
 	failed(t, env, "orders", 60)
-	cancel := func(id string) (api.Job, error) {
-		r, err := s.CancelJob(t.Context(), api.CancelJobRequestObject{Id: id})
+	cancel := func(id string) (client.Job, error) {
+		r, err := s.Bulk.CancelJob(t.Context(), handler.In[client.CancelJobParams, client.Action]{Id: id, Body: &client.Action{}})
 		if err != nil {
-			return api.Job{}, err
+			return client.Job{}, err
 		}
-		return api.Job(r.(api.CancelJob200JSONResponse)), nil
+		return r.Body.(client.Job), nil
 	}
-	all := api.EventReplayBatch{Filter: &api.EventFilter{Consumer: "orders"}, PerSecond: 1}
-	if j, err := cancel(replayEvents(t, s, all).Id); err != nil || j.State != api.JobStateCancelled || j.FinishedAt.IsZero() || j.Done != 0 {
+	all := eventBatch{Filter: &client.EventFilter{Consumer: client.Values{"orders"}}, PerSecond: 1}
+	if j, err := cancel(replayEvents(t, s, all).Id); err != nil || j.State != client.JobStateCancelled || j.FinishedAt.IsZero() || j.Done != 0 {
 		t.Errorf("a job that waits: got %+v, %v; want a finished, cancelled job with Done 0", j, err)
 	}
 	// The job does not sleep: it is asked until when it would.
@@ -240,14 +241,14 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	env.Run("jobs", s.Jobs.Run)
 	job := replayEvents(t, s, all)
 	<-halted
-	if j, err := cancel(job.Id); err != nil || j.State != api.JobStateCancelled {
-		t.Errorf("got %+v, %v; want State %v", j, err, api.JobStateCancelled)
+	if j, err := cancel(job.Id); err != nil || j.State != client.JobStateCancelled {
+		t.Errorf("got %+v, %v; want State %v", j, err, client.JobStateCancelled)
 	}
 	awaitHeartbeat(t, s.Jobs.runner, job.Id)
 	close(halt)
 	got := awaitJob(t, s, job.Id)
-	if got.State != api.JobStateCancelled || got.Done != 39 || got.Replayed != got.Done {
-		t.Errorf("got job %+v; want State %v, Done 39, Replayed %v", got, api.JobStateCancelled, got.Done)
+	if got.State != client.JobStateCancelled || got.Done != 39 || got.Replayed != got.Done {
+		t.Errorf("got job %+v; want State %v, Done 39, Replayed %v", got, client.JobStateCancelled, got.Done)
 	}
 	if rest := env.Count(outbox.StatusFailed); rest != 60-got.Done {
 		t.Errorf("%d are left, %d were done; want 60 in all", rest, got.Done)
@@ -272,15 +273,15 @@ func TestJobRefusesATargetThatFailsForGood(t *testing.T) {
 	env.Handle(h.on("orders"))
 	s := jobsService(t, env)
 	ids := failed(t, env, "orders", 3)
-	batch := api.EventReplayBatch{Ids: ids}
+	batch := eventBatch{Ids: ids}
 	job := replayEvents(t, s, batch)
 	if _, err := s.Mesh.JetStream().Publish(t.Context(), "$KV."+s.Mesh.Names.FailuresBucket()+".orders."+ids[1], []byte("no record")); err != nil {
 		t.Fatal(err)
 	}
 	env.Run("jobs", s.Jobs.Run)
 	got := awaitJob(t, s, job.Id)
-	if got.State != api.JobStateSucceeded || got.Replayed != 2 || got.RefusedCount != 1 || got.Refused[0].Id != ids[1] || got.Refused[0].Code != problem.CodeInternal {
-		t.Errorf("got job %+v; want State %v, Replayed 2, RefusedCount 1, Refused[0].Id %v, Refused[0].Code %v", got, api.JobStateSucceeded, ids[1], problem.CodeInternal)
+	if got.State != client.JobStateSucceeded || got.Replayed != 2 || got.RefusedCount != 1 || got.Refused[0].Id != ids[1] || got.Refused[0].Code != problem.CodeInternal {
+		t.Errorf("got job %+v; want State %v, Replayed 2, RefusedCount 1, Refused[0].Id %v, Refused[0].Code %v", got, client.JobStateSucceeded, ids[1], problem.CodeInternal)
 	}
 }
 
@@ -321,7 +322,7 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 		return cmd, revision, errors.Join(command.ErrConflict, err)
 	}
 	for ifMatch, want := range map[string]int{"*": 409, "": 409, handler.ETag(fmt.Sprint(e.Revision)): 409} {
-		if _, _, err := s.ops().DecideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.Of(err).Status != want {
+		if _, _, err := s.Ops.DecideCommand(t.Context(), e.Command.ID, ifMatch, command.Action{}, lost); err == nil || problem.Of(err).Status != want {
 			t.Errorf("If-Match %q: got %v; want status %d", ifMatch, err, want)
 		}
 	}
@@ -336,7 +337,7 @@ func TestSetOfAJobIsFixedWhenItIsAskedFor(t *testing.T) {
 	env.Handle(h.on("orders"))
 	s := jobsService(t, env) // nobody works on jobs yet
 	chosen := failed(t, env, "orders", 5)
-	job := replayEvents(t, s, api.EventReplayBatch{Filter: &api.EventFilter{Consumer: "orders", Status: "failed"}})
+	job := replayEvents(t, s, eventBatch{Filter: &client.EventFilter{Consumer: client.Values{"orders"}, Status: client.Values{"failed"}}})
 	later := failed(t, env, "orders", 3)
 	if _, err := s.Operator.Replay(t.Context(), chosen[0], outbox.Action{}); err != nil { // of the set, and by somebody else
 		t.Fatal(err)

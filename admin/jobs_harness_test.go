@@ -17,7 +17,7 @@ type jobsOutbox struct {
 }
 
 func newJobsOutbox(t *testing.T, env *meshtest.Env) *jobsOutbox {
-	return &jobsOutbox{Env: env, Handlers: jobsService(t, env).bulk(), t: t}
+	return &jobsOutbox{Env: env, Handlers: jobsService(t, env).Bulk, t: t}
 }
 
 // besideIt is another database on the same NATS.

@@ -11,17 +11,26 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/admin/api"
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bulk"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/server"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
+// A jobsServer is an admin server that does not run. Tests call its handlers.
+type jobsServer struct {
+	*Service
+	server.Handlers
+}
+
 // jobsService has jobs that are taken over soon. They are at work only where a test runs them.
-func jobsService(tb testing.TB, env *meshtest.Env) *Service {
+func jobsService(tb testing.TB, env *meshtest.Env) *jobsServer {
 	tb.Helper()
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	if err != nil {
@@ -32,7 +41,7 @@ func jobsService(tb testing.TB, env *meshtest.Env) *Service {
 		tb.Fatal(err)
 	}
 	a.Service.Jobs.runner.Lease = 2 * time.Second
-	return a.Service
+	return &jobsServer{a.Service, a.server.Cfg.Handlers}
 }
 
 // firstFails is a handler that gives up every event when it meets it first, and takes its replay.
@@ -79,26 +88,40 @@ func failed(tb testing.TB, env *meshtest.Env, consumer string, n int) (ids []str
 	return ids
 }
 
-func replayEvents(tb testing.TB, s *Service, b api.EventReplayBatch) api.Job {
+type (
+	eventBatch = bulk.Batch[client.EventFilter]
+	byID       = handler.In[handler.None, handler.None]
+)
+
+// startedJob returns the job of a bulk request's response.
+func startedJob(tb testing.TB, r handler.Out) client.Job {
 	tb.Helper()
-	r, err := s.ReplayEvents(tb.Context(), api.ReplayEventsRequestObject{Body: &b})
+	if r.Status != 202 {
+		tb.Fatalf("got %+v; want status 202", r)
+	}
+	return r.Body.(client.Job)
+}
+
+func replayEvents(tb testing.TB, s *jobsServer, b eventBatch) client.Job {
+	tb.Helper()
+	r, err := s.Bulk.ReplayEvents(tb.Context(), bulk.EventBatch{Body: &b})
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return api.Job(r.(api.ReplayEvents202JSONResponse))
+	return startedJob(tb, r)
 }
 
-func awaitJob(tb testing.TB, s *Service, id string) (j api.Job) {
+func awaitJob(tb testing.TB, s *jobsServer, id string) (j client.Job) {
 	tb.Helper()
 	meshtest.Await(tb, "the job to end", func() bool {
-		r, err := s.GetJob(tb.Context(), api.GetJobRequestObject{Id: id})
+		r, err := s.Bulk.GetJob(tb.Context(), byID{Id: id})
 		if errors.Is(err, context.DeadlineExceeded) { // of a server that is busy
 			return false
 		}
 		if err != nil {
 			tb.Fatal(err)
 		}
-		j = r.(api.GetJob200JSONResponse).Body
+		j = r.Body.(client.Job)
 		return !j.FinishedAt.IsZero()
 	})
 	return j
@@ -138,9 +161,9 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 		}
 	}
 	stop := env.Run("jobs", s.Jobs.Run)
-	begun := replayEvents(t, s, api.EventReplayBatch{Ids: asked, PerSecond: 1})
+	begun := replayEvents(t, s, eventBatch{Ids: asked, PerSecond: 1})
 	<-halted
-	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.bulk().JobOf(doc).State != jobs.StatePaused {
+	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.Bulk.JobOf(doc).State != jobs.StatePaused {
 		t.Errorf("got %+v, %v; want a paused job", doc, err)
 	}
 	awaitHeartbeat(t, s.Jobs.runner, begun.Id)
@@ -195,8 +218,8 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 		t.Errorf("it is paused: got %v; want status 409", err)
 	}
 	env.Run("jobs", s.Jobs.Run)
-	if got := awaitJob(t, s, id); got.Replayed != 2 || got.State != api.JobStateSucceeded {
-		t.Errorf("got job %+v; want Replayed 2, State %v", got, api.JobStateSucceeded)
+	if got := awaitJob(t, s, id); got.Replayed != 2 || got.State != client.JobStateSucceeded {
+		t.Errorf("got job %+v; want Replayed 2, State %v", got, client.JobStateSucceeded)
 	}
 	meshtest.Await(t, "the ended job to leave the list", func() bool {
 		var list []jobs.QueueEntry
@@ -204,7 +227,7 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 		return err == nil && len(list) == 0
 	})
 	// Its servers must not find new ones: their list stays empty.
-	replayEvents(t, s, api.EventReplayBatch{Ids: ids})
+	replayEvents(t, s, eventBatch{Ids: ids})
 	var list []jobs.QueueEntry
 	if _, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list); err != nil || len(list) > 0 {
 		t.Errorf("got %+v, %v; want an empty list of legacy jobs", list, err)
@@ -220,17 +243,12 @@ func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 	s := jobsService(t, env)
 	failed(t, env, "orders", 30)
 	stop := env.Run("jobs", s.Jobs.Run)
-	b := api.DeadLetterReplayBatch{}
-	b.Filter = &struct {
-		Consumer     string `json:"consumer,omitempty,omitzero"`
-		EventType    string `json:"eventType,omitempty,omitzero"`
-		Subscription string `json:"subscription,omitempty,omitzero"`
-	}{Subscription: "orders"}
-	r, err := s.ReplayDeadLetters(t.Context(), api.ReplayDeadLettersRequestObject{Body: &b})
+	b := bulk.Batch[client.DeadLetterFilter]{Filter: &client.DeadLetterFilter{Subscription: "orders"}}
+	r, err := s.Bulk.ReplayDeadLetters(t.Context(), handler.In[handler.None, bulk.Batch[client.DeadLetterFilter]]{Body: &b})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := awaitJob(t, s, r.(api.ReplayDeadLetters202JSONResponse).Id); got.Total != 30 || got.Replayed != 30 || got.RefusedCount != 0 {
+	if got := awaitJob(t, s, startedJob(t, r).Id); got.Total != 30 || got.Replayed != 30 || got.RefusedCount != 0 {
 		t.Errorf("got job %+v; want Total 30, Replayed 30, RefusedCount 0", got)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 30)
@@ -250,7 +268,7 @@ func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 		}
 		ids = append(ids, e.Command.ID)
 	}
-	rc, err := s.ReplayCommands(t.Context(), api.ReplayCommandsRequestObject{Body: &api.CommandReplayBatch{Ids: append(slices.Clone(ids), uuid.NewString())}})
+	rc, err := s.Bulk.ReplayCommands(t.Context(), bulk.CommandBatch{Body: &bulk.Batch[client.CommandFilter]{Ids: append(slices.Clone(ids), uuid.NewString())}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +276,7 @@ func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 		t.Fatal(err)
 	}
 	env.Run("jobs", s.Jobs.Run)
-	got := awaitJob(t, s, rc.(api.ReplayCommands202JSONResponse).Id)
+	got := awaitJob(t, s, startedJob(t, rc).Id)
 	if got.Replayed != 4 || got.RefusedCount != 2 {
 		t.Errorf("got job %+v; want Replayed 4, RefusedCount 2", got)
 	}
@@ -275,7 +293,7 @@ func TestSetOfAJobThatIsNotMadeIsForgotten(t *testing.T) {
 	t.Parallel()
 	s := jobsService(t, meshtest.New(t))
 	broken := errors.New("broken")
-	_, err := s.Jobs.runner.Create(t.Context(), jobs.Job{Kind: string(api.ReplayEvents)}, func(take func(jobs.Target) error) error {
+	_, err := s.Jobs.runner.Create(t.Context(), jobs.Job{Kind: string(client.ReplayEvents)}, func(take func(jobs.Target) error) error {
 		for range 2 * jobs.ChunkSize {
 			if err := take(jobs.Target{ID: uuid.NewString()}); err != nil {
 				return err

@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/admin/api"
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
@@ -30,11 +31,11 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask := func(who access.Actor, ids []string, perSecond int) string {
-		r, err := s.ReplayEvents(access.WithActor(t.Context(), who), api.ReplayEventsRequestObject{Body: &api.EventReplayBatch{Ids: ids, PerSecond: perSecond}})
+		r, err := s.Bulk.ReplayEvents(access.WithActor(t.Context(), who), bulk.EventBatch{Body: &eventBatch{Ids: ids, PerSecond: perSecond}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.(api.ReplayEvents202JSONResponse).Id
+		return startedJob(t, r).Id
 	}
 	revoked := access.Actor{Name: token.Name, TokenID: token.ID}
 	midst, steps := make(chan struct{}), 0
@@ -55,14 +56,14 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	if _, err := s.Tokens.Revoke(t.Context(), token.ID); err != nil {
 		t.Fatal(err)
 	}
-	if got := awaitJob(t, s, job); got.State != api.JobStateCancelled || got.Done != 4 || got.Replayed != 4 {
-		t.Errorf("in its midst: got %+v; want State %v, Done 4, Replayed 4", got, api.JobStateCancelled)
+	if got := awaitJob(t, s, job); got.State != client.JobStateCancelled || got.Done != 4 || got.Replayed != 4 {
+		t.Errorf("in its midst: got %+v; want State %v, Done 4, Replayed 4", got, client.JobStateCancelled)
 	}
-	if got := awaitJob(t, s, ask(revoked, ids[4:10], 0)); got.State != api.JobStateCancelled || got.Done != 0 {
-		t.Errorf("before it began: got %+v; want State %v, Done 0", got, api.JobStateCancelled)
+	if got := awaitJob(t, s, ask(revoked, ids[4:10], 0)); got.State != client.JobStateCancelled || got.Done != 0 {
+		t.Errorf("before it began: got %+v; want State %v, Done 0", got, client.JobStateCancelled)
 	}
-	if got := awaitJob(t, s, ask(access.Actor{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
-		t.Errorf("of another token: got %+v; want State %v, Replayed 16", got, api.JobStateSucceeded)
+	if got := awaitJob(t, s, ask(access.Actor{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != client.JobStateSucceeded || got.Replayed != 16 {
+		t.Errorf("of another token: got %+v; want State %v, Replayed 16", got, client.JobStateSucceeded)
 	}
 }
 
@@ -85,7 +86,7 @@ func TestJobThatIsCancelledBetweenProcessesKeepsItsCount(t *testing.T) {
 			}
 		}
 		stop := env.Run("jobs", s.Jobs.Run)
-		id := replayEvents(t, s, api.EventReplayBatch{Ids: ids[i*10:][:10], PerSecond: 1}).Id
+		id := replayEvents(t, s, eventBatch{Ids: ids[i*10:][:10], PerSecond: 1}).Id
 		<-midst
 		stop()
 
@@ -112,7 +113,7 @@ func TestJobThatIsCancelledBetweenProcessesKeepsItsCount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := s.bulk().JobOf(doc)
+		got := s.Bulk.JobOf(doc)
 		if got.Done != 4 || got.Replayed != 4 || got.Undercounted != c.killed {
 			t.Errorf("%+v: got %+v; want Done 4, Replayed 4, Undercounted %v", c, got, c.killed)
 		}

@@ -11,23 +11,21 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Erasure removes the error texts of one aggregate from waiting notifications and alerts, open incidents and
+// An erasure removes the error texts of one aggregate from waiting notifications and alerts, open incidents and
 // findings. The messages are still sent.
-//
-// Deprecated: use admin.Eraser, of which this is a step.
-type Erasure struct {
+type erasure struct {
 	Mesh                       *mesh.Mesh
 	AggregateType, AggregateID string
 	Sources                    []string                 // source ids of the aggregate's outbox
 	Covers                     func(*Notification) bool // reports whether a notification is about the aggregate
 }
 
-func (e Erasure) bucket() mesh.Documents {
+func (e erasure) bucket() mesh.Documents {
 	return mesh.Documents{Mesh: e.Mesh, Bucket: e.Mesh.Names.RulesBucket()}
 }
 
 // find lists the keys of the documents that hold error texts of the aggregate.
-func (e Erasure) find(ctx context.Context) (keys []string, err error) {
+func (e erasure) find(ctx context.Context) (keys []string, err error) {
 	err = e.bucket().All(ctx, ">", func(key string, data []byte, _ uint64) {
 		if erased, _ := e.redact(key, data); erased != nil {
 			keys = append(keys, key)
@@ -38,7 +36,7 @@ func (e Erasure) find(ctx context.Context) (keys []string, err error) {
 
 // erase rewrites one document. A notifier that is sending it loses its compare-and-set, so it cannot store the text
 // again.
-func (e Erasure) erase(ctx context.Context, key string) error {
+func (e erasure) erase(ctx context.Context, key string) error {
 	for range 10 {
 		data, revision, found, err := e.bucket().Get(ctx, key)
 		if err != nil || !found {
@@ -60,7 +58,7 @@ func (e Erasure) erase(ctx context.Context, key string) error {
 
 // redact returns the document with the aggregate's texts removed, and its TTL. It returns nil if there are no such
 // texts.
-func (e Erasure) redact(key string, data []byte) (document any, ttl time.Duration) {
+func (e erasure) redact(key string, data []byte) (document any, ttl time.Duration) {
 	changed := false
 	switch {
 	case strings.HasPrefix(key, noticeKey), strings.HasPrefix(key, alertKey):
@@ -102,7 +100,7 @@ func (e Erasure) redact(key string, data []byte) (document any, ttl time.Duratio
 	return document, ttl
 }
 
-func (e Erasure) eraseAlert(a *Alert) (changed bool) {
+func (e erasure) eraseAlert(a *Alert) (changed bool) {
 	if a == nil {
 		return false
 	}
@@ -114,7 +112,7 @@ func (e Erasure) eraseAlert(a *Alert) (changed bool) {
 
 // eraseSample clears a sample that starts with the aggregate. That is the only way to match, because an alert names
 // neither the event nor its outbox.
-func (e Erasure) eraseSample(c *Cause) bool {
+func (e erasure) eraseSample(c *Cause) bool {
 	aggregate := strings.TrimSuffix(sampleOf(e.AggregateType, e.AggregateID, "x"), "x")
 	if !strings.HasPrefix(c.Sample, aggregate) {
 		return false

@@ -28,7 +28,7 @@ func (private) ForgetOutbox(ctx context.Context, n *Notifier, source string) err
 }
 
 func (private) ErasureSteps(ctx context.Context, m *mesh.Mesh, aggregateType, aggregateID string, sources []string, covers func(*Notification) bool) (steps []func() error, err error) {
-	e := Erasure{Mesh: m, AggregateType: aggregateType, AggregateID: aggregateID, Sources: sources, Covers: covers}
+	e := erasure{Mesh: m, AggregateType: aggregateType, AggregateID: aggregateID, Sources: sources, Covers: covers}
 	keys, err := e.find(ctx)
 	for _, key := range keys {
 		steps = append(steps, func() error { return e.erase(ctx, key) })

@@ -8,5 +8,5 @@ import (
 // Handlers has a method for each operation that starts, reads or controls a job.
 type Handlers struct {
 	*handler.Deps
-	Snapshots *snapshot.Cache // nil when an operation is called without HTTP
+	Snapshots *snapshot.Cache
 }

@@ -107,9 +107,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 			return err
 		},
 		func() (err error) {
-			if d.Peers != nil {
-				traffic, err = d.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
-			}
+			traffic, err = d.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
 			return err
 		},
 	)

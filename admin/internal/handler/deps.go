@@ -42,7 +42,6 @@ type Deps struct {
 	EndpointStates webhook.States
 	WebhookClient  func() webhook.ClientConfig // limits the addresses that an endpoint may have
 
-	// The following fields are unset when an operation is called without HTTP.
 	Console ConsoleSettings
 	Bucket  bucket.Bucket
 	Peers   *peers.Peers

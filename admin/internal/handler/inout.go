@@ -28,8 +28,7 @@ type Out struct {
 	Incomplete     bool // an outbox has not done its part of the action, so a repeat must ask it again
 }
 
-// TimeLeft returns the time until a request's deadline. It returns a minute if there is none, as in a call without
-// HTTP.
+// TimeLeft returns the time until a request's deadline. It returns a minute if there is none.
 func TimeLeft(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return time.Until(deadline)

@@ -27,16 +27,13 @@ func (s *Deps) Outboxes(ctx context.Context) ([]client.Outbox, error) {
 
 // OutboxNames returns the name of each outbox of the mesh by its source id, also of those without an admin server.
 func (s *Deps) OutboxNames() map[string]string {
-	if s.Peers == nil {
-		return nil
-	}
 	return s.Peers.Names()
 }
 
 // SourceOf returns the id of the outbox with this name. It returns any other text as it is, since a retired outbox's id
 // is no longer listed.
 func (s *Deps) SourceOf(ctx context.Context, outbox string) string {
-	if s.Peers == nil || outbox == "" {
+	if outbox == "" {
 		return outbox
 	}
 	if o, err := s.Peers.Find(ctx, outbox); err == nil && o.Source != "" {
@@ -47,9 +44,6 @@ func (s *Deps) SourceOf(ctx context.Context, outbox string) string {
 
 // OtherOutboxes returns the sorted names of all outboxes but this server's.
 func (s *Deps) OtherOutboxes() []string {
-	if s.Peers == nil {
-		return nil
-	}
 	own := s.Peers.Name()
 	return slices.DeleteFunc(slices.Sorted(maps.Values(s.Peers.Names())), func(name string) bool { return name == own })
 }

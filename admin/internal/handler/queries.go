@@ -47,9 +47,6 @@ func (s *Deps) HiddenFromSearch(ctx context.Context) *regexp.Regexp {
 // HiddenByOutbox returns the fields that each outbox hides. A handler must apply them to each record from NATS that may
 // be another outbox's. The server applies only [Deps.HiddenFrom] by itself.
 func (s *Deps) HiddenByOutbox(ctx context.Context) redact.Lists {
-	if s.Peers == nil { // the operation was called without HTTP
-		return redact.Lists{}
-	}
 	return s.Peers.HiddenFields(ctx)
 }
 

@@ -27,7 +27,7 @@ func (t *Reconciler) allOutboxes(ctx context.Context) ([]string, error) {
 	}
 	registered, err := t.deps.Outboxes(ctx)
 	var known []client.OutboxInfo
-	if err == nil && t.deps.Peers != nil {
+	if err == nil {
 		known, err = t.deps.Peers.List(ctx)
 	}
 	for _, o := range registered {

@@ -33,10 +33,8 @@ func (s *Handlers) ListAudit(ctx context.Context, r handler.In[client.ListAuditP
 // may not view.
 func (s *Handlers) nameTargets(ctx context.Context, entries []client.AuditEntry) {
 	endpoints := map[string]string{}
-	if s.Snapshots != nil {
-		for _, e := range s.Snapshots.Peek().Endpoints {
-			endpoints[e.Id] = e.Name
-		}
+	for _, e := range s.Snapshots.Peek().Endpoints {
+		endpoints[e.Id] = e.Name
 	}
 	for i := range entries {
 		e := &entries[i]

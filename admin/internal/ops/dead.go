@@ -58,9 +58,6 @@ func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None,
 
 // outboxNames returns the outboxes' names by id.
 func (s *Handlers) outboxNames() map[string]string {
-	if s.Peers == nil { // the operation was called without HTTP
-		return nil
-	}
 	names := s.Peers.Names()
 	delete(names, "")
 	return names

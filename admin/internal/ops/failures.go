@@ -137,7 +137,7 @@ func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, 
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
 	}
 	consoles := map[string]string{} // console URLs of the other outboxes, by source id
-	if s.Snapshots != nil && len(found) > 0 {
+	if len(found) > 0 {
 		for _, o := range s.Snapshots.Peek().Outboxes {
 			if !slices.Contains(own, o.Source) {
 				consoles[o.Source] = o.ConsoleUrl
@@ -166,9 +166,6 @@ func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, 
 // heldGroups returns a group for each disabled webhook endpoint that has events waiting. It leaves out events that had
 // already failed there, because records counts them.
 func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
-	if s.Snapshots == nil {
-		return nil
-	}
 	snap := s.Snapshots.Peek()
 	taps := map[string]*mesh.Durable{}
 	for i := range snap.Subscriptions {
@@ -203,7 +200,7 @@ func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (g
 
 // nameHandlers sets each group's Handler to the subscription that handles its events.
 func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
-	if s.Snapshots == nil || len(groups) == 0 {
+	if len(groups) == 0 {
 		return
 	}
 	snap := s.Snapshots.Peek()

@@ -48,11 +48,9 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
-	if s.Snapshots != nil {
-		for i, sub := range answer.Items {
-			if sub.Kind == mesh.KindOwner && sub.Withheld == "" {
-				answer.Items[i].AwaitsEmptying = s.Snapshots.Peek().Topics.Mesh.AwaitingEmptying(sub.Consumers)
-			}
+	for i, sub := range answer.Items {
+		if sub.Kind == mesh.KindOwner && sub.Withheld == "" {
+			answer.Items[i].AwaitsEmptying = s.Snapshots.Peek().Topics.Mesh.AwaitingEmptying(sub.Consumers)
 		}
 	}
 	return handler.Out{Body: answer}, nil
@@ -116,7 +114,7 @@ func addActivity(sub *client.Subscription, state *mesh.SubscriptionState, t *sna
 
 // nameEndpoints uses each webhook endpoint's name as the title of its subscription.
 func (s *Handlers) nameEndpoints(ctx context.Context, subs []client.Subscription) {
-	if s.Snapshots == nil || !access.ActorOf(ctx).May(access.ViewEndpoints) {
+	if !access.ActorOf(ctx).May(access.ViewEndpoints) {
 		return
 	}
 	names := map[string]string{}
@@ -156,10 +154,7 @@ func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.R
 
 // currentFacts counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
 func (s *Handlers) currentFacts(ctx context.Context, processes []roster.Process) (*snapshot.Tally, *subhealth.Facts) {
-	var snap snapshot.Snapshot
-	if s.Snapshots != nil {
-		snap = s.Snapshots.Latest(ctx)
-	}
+	snap := s.Snapshots.Latest(ctx)
 	t := snap.Tally(s.Failures)
 	facts := snap.HealthFacts(ctx, t)
 	facts.Now = s.Mesh.Now()

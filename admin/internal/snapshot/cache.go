@@ -192,11 +192,8 @@ func (c *Cache) Last() Snapshot {
 }
 
 // Recent returns a snapshot that is a few seconds old at most, if the servers answer at once. Unlike [Cache.Latest], it
-// waits only briefly, and does not speed up later refreshes. The cache may be nil.
+// waits only briefly, and does not speed up later refreshes.
 func (c *Cache) Recent(ctx context.Context) Snapshot {
-	if c == nil {
-		return Snapshot{}
-	}
 	c.mu.Lock()
 	next := c.refreshed
 	c.mu.Unlock()

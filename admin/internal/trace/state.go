@@ -128,7 +128,7 @@ func generationSuffix(n int) string {
 // stalledTaps lists the disabled, paused or failing endpoints that receive any of the rows, and the taps that are
 // paused or have no running process.
 func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
-	if t.s.Snapshots == nil || len(rows) == 0 {
+	if len(rows) == 0 {
 		return nil, nil
 	}
 	snap := t.s.Snapshots.Peek()

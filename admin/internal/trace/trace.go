@@ -31,7 +31,7 @@ const (
 // Handlers has the trace operation.
 type Handlers struct {
 	*handler.Deps
-	Snapshots *snapshot.Cache // nil when the operation is called without HTTP
+	Snapshots *snapshot.Cache
 }
 
 // A tracer collects the history of one id.

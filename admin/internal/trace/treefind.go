@@ -40,7 +40,7 @@ func newCollector(ctx context.Context, s *Handlers) *collector {
 		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, tried: map[string]bool{}}
 	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
 	c.hidden = s.HiddenByOutbox(ctx).All
-	if s.Snapshots != nil && access.ActorOf(ctx).May(access.ViewEndpoints) {
+	if access.ActorOf(ctx).May(access.ViewEndpoints) {
 		c.endpoints = map[string]string{}
 		for _, e := range s.Snapshots.Peek().Endpoints {
 			if !e.Configured {

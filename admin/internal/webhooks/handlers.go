@@ -13,7 +13,7 @@ import (
 // Handlers has a method for each operation on webhook endpoints, their deliveries and their event types.
 type Handlers struct {
 	*handler.Deps
-	Snapshots *snapshot.Cache // nil when an operation is called without HTTP
+	Snapshots *snapshot.Cache
 
 	schemas typedocs.Schemas
 }

@@ -13,7 +13,7 @@ import (
 // addHealth gives each endpoint the health of its subscription. A tenant does not learn the conditions, which name
 // processes and their errors.
 func (s *Handlers) addHealth(ctx context.Context, list []client.WebhookEndpoint) {
-	if s.Snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
+	if len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
 	snap := s.Snapshots.Peek()

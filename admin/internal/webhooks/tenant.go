@@ -58,7 +58,7 @@ func (s *Handlers) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint,
 // countEndpoints sets each endpoint's Counts. It does nothing when the snapshot cache calls it, which lists endpoints
 // without an actor.
 func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndpoint) {
-	if s.Snapshots == nil || len(list) == 0 || access.ActorOf(ctx).Name == "" {
+	if len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
 	snap := s.Snapshots.Peek()
