@@ -177,7 +177,7 @@ func TestCommandWithoutExecutorAndBlockedScheduledEventAlertOnce(t *testing.T) {
 		p.addOutbox()
 		stopFirst := p.serve(p.Pool)
 		p.serve(p.Pool)
-		// Like a notifier of 0.6, this one overwrites the outbox's findings, and knows no overview.
+		// This notifier overwrites the outbox's findings, and knows no overview.
 		plain, err := notify.New(notify.Config{Mesh: p.NewMesh(), DB: p.Pool, HTTP: p})
 		p.check(nil, err)
 		p.Run("notifier", plain.Run)
@@ -187,7 +187,7 @@ func TestCommandWithoutExecutorAndBlockedScheduledEventAlertOnce(t *testing.T) {
 		p.expectConditions("commands_overdue", "scheduled_key_taken")
 		p.expectAlerts(
 			"outbox.unhealthy: bank (commands overdue) needs attention…Command refund is overdue in bank (1 waiting).…jetmesh commands ls",
-			"outbox.unhealthy: outbox …(scheduled key taken) needs attention…"+blocked+"…jetmesh scheduled ls --consumer mail --type order.created --outbox ",
+			"outbox.unhealthy: outbox …(scheduled key taken) needs attention…"+blocked+"…jetmesh scheduled ls --subscriber mail --type order.created --outbox ",
 		)
 
 		stopFirst()

@@ -228,7 +228,7 @@ func TestEventIsShownAsItsSubscriptionHasIt(t *testing.T) {
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
 	sub := panicking("orders")
-	sub.MaxRetries = 300
+	sub.MaxAttempts = 300
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	_, stop := env.Handle(sub)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID

@@ -86,7 +86,7 @@ func TestCancelledRunCostsNoAttemptAndKeepsItsOrder(t *testing.T) {
 				case "transactional":
 					sub = outbox.Handle(outbox.New(o.Pool), route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error { return handle(ctx, d) })
 				}
-				sub.MaxRetries = 1
+				sub.MaxAttempts = 1
 				o.Handle(sub)
 				ids := o.writeFor("mail", "1", "1")
 				for i, route := range []string{"cancel", "cancel-and-skip"} {

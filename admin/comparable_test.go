@@ -10,8 +10,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// Released programs may compare these with ==, which a slice among their fields would break.
-func TestReleasedTypesStayComparable(t *testing.T) {
+// Programs may compare these with ==, which a slice among their fields would break.
+func TestTypesStayComparable(t *testing.T) {
 	t.Parallel()
 	for _, v := range []any{view.FailureGroup{}, outbox.FailureGroup{}, client.FailureGroup{}, client.ListDeadLettersParams{}, endpoints.Attempt{},
 		client.Event{}, client.SubscriberStatus{}, client.Cause{}, client.GetMapParams{}} {

@@ -135,11 +135,11 @@ func TestLoginWorksWhetherOrNotTheProxyRewritesTheCookiesPath(t *testing.T) {
 			answer := s.ask(method, base+"/session", "", "Referer: "+console+"/", "Sec-Fetch-Site: same-origin")
 			receive((&http.Response{Header: answer.header}).Cookies()...)
 		}
-		logInAsBefore := func() {
-			receive(&http.Cookie{Name: "jetmesh_session", Value: "of-0.6", Path: "/"}, &http.Cookie{Name: "jetmesh_session", Value: "of-0.7", Path: "/ops"})
+		leaveStaleCookies := func() {
+			receive(&http.Cookie{Name: "jetmesh_session", Value: "of-the-host", Path: "/"}, &http.Cookie{Name: "jetmesh_session", Value: "of-the-console", Path: "/ops"})
 		}
 
-		logInAsBefore()
+		leaveStaleCookies()
 		session("POST")
 		sent := jar.Cookies(at(console + base + "/me"))
 		if len(sent) != 1 || s.raw("GET", base+"/me", "", []string{"Cookie: " + sent[0].String()}).status != http.StatusOK {
@@ -151,7 +151,7 @@ func TestLoginWorksWhetherOrNotTheProxyRewritesTheCookiesPath(t *testing.T) {
 			}
 		}
 
-		logInAsBefore()
+		leaveStaleCookies()
 		session("DELETE")
 		if left := len(jar.Cookies(at(console+base+"/me"))) + len(jar.Cookies(at(console+"/ops/"))); left > 0 {
 			t.Errorf("with %s, the logout leaves %d cookies", root, left)

@@ -100,7 +100,7 @@ func TestNewTapThatStartsFromATimeMayMissOldEvents(t *testing.T) {
 func TestDeadLettersOfATapAreTried(t *testing.T) {
 	w := newContractWorld(t)
 	w.env.Relay(outbox.RelayConfig{})
-	w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"), mesh.Tap("audit", mesh.On("loyalty", "order.placed",
+	w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"), mesh.Tap("audit", mesh.Handle(mesh.Route[inCents]{Consumer: "loyalty", Type: "order.placed"},
 		func(context.Context, mesh.Delivery[inCents]) error { return mesh.Permanent(errors.New("no")) })))
 	w.deliver(`{"cents":1}`)
 	meshtest.Await(t, "only the dead letter to wait", func() bool {
@@ -165,7 +165,7 @@ func TestCheckDoubtsHistoryThatAResetWouldDeliver(t *testing.T) {
 	w.env.Relay(outbox.RelayConfig{})
 	topic := mesh.Topic[inCents]{Type: "order.placed", AggregateType: "order"}
 	w.env.Handle(outbox.OnReset(outbox.New(w.env.Pool), "loyalty", func(context.Context, pgx.Tx) error { return nil }),
-		outbox.Subscribe(w.env.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[inCents]) error { return nil }))
+		outbox.Handle(outbox.New(w.env.Pool), topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[inCents]) error { return nil }))
 	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', '{"cents":1}')`)
 	w.env.AwaitCount(outbox.StatusDispatched, 1)
 	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
@@ -177,7 +177,7 @@ func TestCheckTriesTheWholeLogWhenADeployAddsOnReset(t *testing.T) {
 	w := newContractWorld(t)
 	w.env.Relay(outbox.RelayConfig{})
 	topic := mesh.Topic[inAmount]{Type: "order.placed", AggregateType: "order"}
-	reader := outbox.Subscribe(w.env.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[inAmount]) error { return nil })
+	reader := outbox.Handle(outbox.New(w.env.Pool), topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[inAmount]) error { return nil })
 	w.env.Handle(reader)
 	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', case n when 25 then '{"cents":1}' else '{"amount":1}' end) from generate_series(1, 130) n`)
 	w.env.AwaitCount(outbox.StatusDispatched, 130)

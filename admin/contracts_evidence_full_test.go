@@ -144,9 +144,6 @@ func TestReadersThatNATSDoesNotKnowAreNotOverlooked(t *testing.T) {
 
 	both := writing(writerOf[inBoth]("order.placed"))
 	w.handled(0, `{}`)
-	w.exec(`update mesh.outbox set locked_by = 'unlisted', started_at = now()`)
-	w.awaitCheck(both, "cannot_tell", "order.placed: loyalty has just run in a process that is not listed, as those of release 0.1 are not")
-
 	w.exec(`update mesh.outbox set started_at = now() - interval '1 hour', published_at = now() - interval '1 hour'`) // before the streams were made
 	body, _ := json.Marshal(both)
 	if check := decoded[client.ContractCheck](w.server, "POST", "/contracts/check", string(body)); len(check.Findings) != 1 || !strings.Contains(check.Findings[0].Detail, "lost its store") {

@@ -147,6 +147,6 @@ func TestPayloadsThatOnlyNATSOrAFlowHoldsAreTried(t *testing.T) {
 		flow.Ask(flow.Request[inCents, flow.None]{Consumer: "bank", Type: "charge"}, func(o inCents) inCents { return o }).
 			Undo(flow.Undo[inCents]{Consumer: "bank", Type: "refund"}),
 	}})
-	w.must(outbox.InTx(t.Context(), w.env.Pool, func(tx pgx.Tx) error { return orders.Start(t.Context(), tx, "O-1", inCents{1}) }))
+	w.must(outbox.New(w.env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error { return orders.Start(t.Context(), tx, "O-1", inCents{1}) }))
 	w.awaitCheck(reading(handlerOf[inAmount]("bank", "refund")), "breaks", `refund: bank reads "amount" (integer), which the payload lacks [1 in shop]`)
 }

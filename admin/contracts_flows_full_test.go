@@ -38,7 +38,7 @@ func flowFile[S any](r flow.Runner[S, pgx.Tx]) shape.File {
 
 func startFlow[S any](w contractWorld, r flow.Runner[S, pgx.Tx], data S) flowstore.Row {
 	w.t.Helper()
-	w.must(outbox.InTx(w.t.Context(), w.env.Pool, func(tx pgx.Tx) error { return r.Start(w.t.Context(), tx, "O-1", data) }))
+	w.must(outbox.New(w.env.Pool).InTx(w.t.Context(), func(_ context.Context, tx pgx.Tx) error { return r.Start(w.t.Context(), tx, "O-1", data) }))
 	page, _, err := flowstore.Store{DB: w.env.Pool}.List(w.t.Context(), flowstore.Filter{}, 1, "")
 	w.must(err)
 	return page[0]
@@ -100,11 +100,11 @@ func TestStepsThatOpenFlowsNeedCannotBeRemoved(t *testing.T) {
 	const gone = "open flows: flow-order would no longer run them: keep the definition until they have finished [1 in shop]"
 	w.awaitCheck(without, "breaks", gone)
 
-	var file map[string]any // as release 0.4 writes it
+	var file map[string]any // a file whose flows list no steps
 	w.must(json.Unmarshal(renamed.Encode(), &file))
 	delete(file["flows"].([]any)[0].(map[string]any), "steps")
-	released, _ := json.Marshal(file)
-	if check := w.awaitCheck(client.ContractCheckRequest{File: released}, "safe"); !strings.Contains(strings.Join(check.LeftOut, ""), "the steps of flow-order") {
+	stepless, _ := json.Marshal(file)
+	if check := w.awaitCheck(client.ContractCheckRequest{File: stepless}, "safe"); !strings.Contains(strings.Join(check.LeftOut, ""), "the steps of flow-order") {
 		t.Errorf("got %q, want the steps to be left out", check.LeftOut)
 	}
 

@@ -28,7 +28,7 @@ import (
 )
 
 func readerOf[T any](consumer, eventType string) mesh.Subscription {
-	return mesh.Subscribe(consumer, mesh.Topic[T]{Type: eventType}, mesh.FromNow, func(context.Context, mesh.Delivery[T]) error { return nil })
+	return mesh.Handle(mesh.Topic[T]{Type: eventType}.Subscriber(consumer, mesh.FromNow), func(context.Context, mesh.Delivery[T]) error { return nil })
 }
 
 func writing(writers ...shape.Writer) client.ContractCheckRequest {
@@ -113,10 +113,10 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 	env.Handle(upcast, mesh.Handle(mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("raw", mesh.FromNow), raw), readerOf[inCents]("typed", "order.placed"),
 		mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw)), mesh.Handle(mesh.RawRoute("elsewhere", mesh.AnyType), raw),
 		mesh.Handle(codec.For("codec"), func(context.Context, mesh.Delivery[inCents]) error { return nil }))
-	// A process of release 0.2 runs one subscription, and has stopped in another.
-	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("released", "order.placed"), raw), mesh.Handle(mesh.RawRoute("stopped", "order.placed"), raw)))
+	// A process without stored shapes runs one subscription, and has stopped in another.
+	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("shapeless", "order.placed"), raw), mesh.Handle(mesh.RawRoute("stopped", "order.placed"), raw)))
 	must(bucket.Set(t.Context(), floors.Process.Key("old"), roster.Process{SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{
-		{Name: "released", Routes: map[string][]string{"released": {"order.placed"}}},
+		{Name: "shapeless", Routes: map[string][]string{"shapeless": {"order.placed"}}},
 	}}))
 	var owner string
 	for _, e := range []endpoints.Endpoint{{Name: "partner", Consumers: []string{"typed"}}, {Name: "php", Consumers: []string{"php"}, Owner: true}} {
@@ -131,7 +131,7 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 		"order.placed: audit has a raw handler",
 		"order.placed: codec uses a codec other than JSON",
 		"order.placed: raw has a raw handler",
-		"order.placed: released runs in a process of release 0.2, which stores no shapes",
+		"order.placed: shapeless runs in a process that has not stored its shapes",
 		"order.placed: stopped has no running process, and no stored shapes",
 		"order.placed: upcast converts payloads with Upcast",
 		"order.placed: webhook endpoints pass payloads on to receivers with unknown shapes",

@@ -35,7 +35,7 @@ func TestCountsIncludeGroupsBeyondTheLists(t *testing.T) {
 		o = as[client.Overview](s, s.token, "GET", "/overview", "", 200)
 		return o.Counts != nil && o.Counts.All.Exhausted == n && o.Causes[0].Subscription == "mail"
 	})
-	if c := o.Causes[0]; o.Verdict != "1 problem needs attention." || c.Count != n || c.Exhausted != n || c.Fingerprint != "" || c.Command != "events ls --status failed --consumer mail --type "+c.EventType {
+	if c := o.Causes[0]; o.Verdict != "1 problem needs attention." || c.Count != n || c.Exhausted != n || c.Fingerprint != "" || c.Command != "events ls --status failing --subscriber mail --type "+c.EventType {
 		t.Errorf("got %q and %+v; want one problem with all %d events", o.Verdict, c, n)
 	}
 	if sum := o.Causes[0].OfType; len(o.Causes) != 1 || sum.Exhausted != n || sum.Groups <= outbox.GroupsMost || o.Counts.Outbox.Exhausted != n {

@@ -188,7 +188,7 @@ func TestEraseReachesAnEventThatAFlowOfAnotherAggregateTypeHolds(t *testing.T) {
 	m, _ := env.Handle(runner.Subscription())
 	holds := func(condition string) bool { return env.Pool.QueryRow(ctx, `select where `+condition).Scan() == nil }
 	meshtest.Await(t, "the flow to subscribe", func() bool { return holds(`exists (select from mesh.topic_subscriber)`) })
-	if err := outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error { return runner.Start(ctx, tx, "k2", "gym") }); err != nil {
+	if err := outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error { return runner.Start(ctx, tx, "k2", "gym") }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := env.Pool.Exec(ctx, `select mesh.publish('member.signed', 'member', 'k2', '"Ann"')`); err != nil {

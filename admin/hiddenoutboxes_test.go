@@ -133,26 +133,22 @@ func TestAllFieldsAreHiddenUntilTheirOutboxTellsItsList(t *testing.T) {
 	shop.awaitWithoutCard("hidden fields are unknown", failurePaths...)
 	shop.confirmsNoGuess()
 
-	// Release 0.3 announces no list, but answers when it is asked.
 	billing := serve(t, env, outboxNamed("billing", "card"))
-	announceWithoutList := func(version string) {
-		shop.awaitOutbox("billing", func(o client.OutboxInfo) bool { return o.Source == source })
-		b := bucket.New(shop.mesh(t))
-		_, revision, _, err := b.Get(t.Context(), outboxname.EntryKey+source)
-		if err == nil {
-			entry, _ := json.Marshal(outboxname.Entry{Source: source, Name: "billing", Version: version, At: time.Now()})
-			_, err = b.Put(t.Context(), outboxname.EntryKey+source, entry, revision, 0)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		shop.awaitOutbox("billing", func(o client.OutboxInfo) bool { return o.Version == version })
-	}
-	announceWithoutList("earlier")
+	shop.awaitOutbox("billing", func(o client.OutboxInfo) bool { return o.Source == source })
 	shop.awaitWithoutCard("twelve", failurePaths...)
 
+	// An entry without a list says nothing about the fields.
 	billing.stop()
-	announceWithoutList("restarted") // perhaps with another list
+	b := bucket.New(shop.mesh(t))
+	_, revision, _, err := b.Get(t.Context(), outboxname.EntryKey+source)
+	if err == nil {
+		entry, _ := json.Marshal(outboxname.Entry{Source: source, Name: "billing", Version: "unlisted", At: time.Now()})
+		_, err = b.Put(t.Context(), outboxname.EntryKey+source, entry, revision, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	shop.awaitOutbox("billing", func(o client.OutboxInfo) bool { return o.Version == "unlisted" })
 	shop.awaitWithoutCard("hidden fields are unknown", failurePaths...)
 	shop.wants(shop.ask("POST", base+"/compensation-commands", cardCommand), 201, `"total":"…"`)
 }

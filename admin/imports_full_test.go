@@ -23,7 +23,7 @@ import (
 var pricesImported = mesh.Topic[inCents]{Type: "price.imported", AggregateType: "price"}
 
 func pricesSubscriber() mesh.Subscription {
-	return mesh.Subscribe("prices", pricesImported, mesh.FromOldest, func(context.Context, mesh.Delivery[inCents]) error { return nil })
+	return mesh.Handle(pricesImported.Subscriber("prices", mesh.FromOldest), func(context.Context, mesh.Delivery[inCents]) error { return nil })
 }
 
 // publishPrices publishes n events of one aggregate, and returns their time.

@@ -240,7 +240,7 @@ func TestResetThatFailsOrHangsIsNamedUntilItIsGivenUp(t *testing.T) {
 			incident(t, func(t *testing.T, o *onCall) {
 				o.Relay(outbox.RelayConfig{PollInterval: 5 * time.Second})
 				placed := mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
-				o.Handle(outbox.Subscribe(o.Pool, "loyalty", placed, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }),
+				o.Handle(outbox.Handle(outbox.New(o.Pool), placed.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }),
 					outbox.OnReset(outbox.New(o.Pool), "loyalty", func(ctx context.Context, _ pgx.Tx) error {
 						if !fails {
 							<-ctx.Done()
@@ -309,7 +309,7 @@ func TestHandlersWhoseDatabaseRefusesNotesTellWhyAndSpendNoAttempt(t *testing.T)
 					`create trigger refuse before insert on mesh.inbox for each row execute function refuse()`)
 				o.Relay(outbox.RelayConfig{})
 				sub := outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
-				sub.MaxRetries = 1
+				sub.MaxAttempts = 1
 				o.Handle(sub)
 				o.write("mail", 2)
 				time.Sleep(45 * time.Second)

@@ -74,7 +74,7 @@ func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
 	for _, key := range []string{"jobs", "batches"} {
 		var list []jobs.QueueEntry
 		if _, _, err := shop.Jobs.Get(t.Context(), key, &list); err != nil || len(list) > 0 {
-			t.Errorf("servers before 0.3 find %+v under %s, %v; want an empty list", list, key, err)
+			t.Errorf("got %+v under %s, %v; want an empty list", list, key, err)
 		}
 	}
 	billing.work()

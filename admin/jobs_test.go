@@ -15,7 +15,6 @@ import (
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
-	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/server"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -196,7 +195,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	}
 }
 
-// Jobs of release 0.1 are worked off, and are not paused, since its servers would go on with them.
+// Release 0.1 stored such a job.
 func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -214,19 +213,27 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.Jobs.runner.Pause(t.Context(), id, true); err == nil || problem.Of(err).Status != 409 {
-		t.Errorf("it is paused: got %v; want status 409", err)
+	for _, paused := range []bool{true, false} {
+		if doc, err := s.Jobs.runner.Pause(t.Context(), id, paused); err != nil || doc.Paused != paused {
+			t.Errorf("got %+v, %v; want Paused %t", doc, err, paused)
+		}
 	}
 	env.Run("jobs", s.Jobs.Run)
 	if got := awaitJob(t, s, id); got.Replayed != 2 || got.State != client.JobStateSucceeded {
 		t.Errorf("got job %+v; want Replayed 2, State %v", got, client.JobStateSucceeded)
+	}
+	env.AwaitCount(outbox.StatusDispatched, 2)
+	for _, event := range ids {
+		if n := h.times(event); n != 2 {
+			t.Errorf("event %s was handled %d times; want a failure and one replay", event, n)
+		}
 	}
 	meshtest.Await(t, "the ended job to leave the list", func() bool {
 		var list []jobs.QueueEntry
 		_, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list)
 		return err == nil && len(list) == 0
 	})
-	// Its servers must not find new ones: their list stays empty.
+	// That list names no outboxes, so it gets no new jobs.
 	replayEvents(t, s, eventBatch{Ids: ids})
 	var list []jobs.QueueEntry
 	if _, _, err := s.Jobs.runner.Get(t.Context(), "jobs", &list); err != nil || len(list) > 0 {

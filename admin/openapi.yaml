@@ -561,7 +561,7 @@ paths:
       summary: "End its running handler's context, and run it again"
       description: >-
         The run costs no attempt, and an ordered event keeps its place. The request waits up to ten seconds for the handler to return.
-        It is refused for batches, webhooks and processes before 0.7. The event may be of any outbox.
+        It is refused for batches and webhooks. The event may be of any outbox.
       x-permission: outbox:event:skip
       x-scoped: true
       parameters:
@@ -3004,7 +3004,7 @@ components:
     SampleId: {name: sampleId, in: query, required: true, description: of the group, schema: {type: string, minLength: 1, maxLength: 64}}
     SkippedGroup: {name: fingerprint, in: query, required: true, description: of a group of skipped events in this outbox, schema: {type: string, pattern: '^[0-9a-f]{16}$'}}
     SubscriptionOfGroup: {name: subscription, in: query, description: 'of the group, if it has one', schema: {type: string, maxLength: 128}}
-    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     FormatOfExport: {name: format, in: query, required: true, schema: {$ref: '#/components/schemas/ExportFormat'}}
     WithPayloads: {name: payloads, in: query, description: include payloads and headers, schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
@@ -3070,7 +3070,7 @@ components:
       enum: [scheduled, waiting, running, retrying, exhausted, skipped, handled]
       x-enum-varnames: [EventScheduled, EventWaiting, EventRunning, EventRetrying, EventExhausted, EventSkipped, EventHandled]
       description: >-
-        The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler
+        The word that people see. waiting: not settled, not failed and not running. running: a process reports that its owner's handler
         has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
     WaitReason:
       type: object
@@ -3088,7 +3088,7 @@ components:
         subscription: {type: string, description: the owner of its consumer}
         service: {type: string, description: that runs the subscription}
         eventId: {type: string, description: 'of earlier_event; absent if that has just been settled'}
-        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when, unless the process or the relay is of 0.7'}
+        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when'}
         until: {type: string, format: date-time, description: 'of paused and postponed'}
         by: {type: string, description: 'of paused; absent unless the pause was set through this API'}
         ahead: {type: integer, description: 'of queued: about how many waiting events of its consumer and outbox are older'}
@@ -3101,13 +3101,13 @@ components:
         eventId: {type: string}
         eventType: {type: string}
         aggregateType: {type: string}
-        aggregateId: {type: string, description: 'absent if the process is from before 0.8'}
+        aggregateId: {type: string}
         subscription: {type: string}
         instance: {type: string, description: the process}
         since: {type: string, format: date-time}
         attempt: {type: integer}
         pastTimeout: {type: boolean, description: 'the attempt has failed, but the handler ignores its context and still runs'}
-        canCancel: {type: boolean, description: 'false for batches, webhooks and processes before 0.7'}
+        canCancel: {type: boolean, description: 'false for batches and webhooks'}
         tap: {type: boolean, description: the subscription is a tap}
     CancelAction:
       type: object
@@ -3189,7 +3189,7 @@ components:
       description: A program, by the name in its mesh.Config. It stays listed while one of its subscriptions exists
       required: [name, subscriptions, consumers, processes, running, health]
       properties:
-        name: {type: string, description: 'empty for the subscriptions that only processes from before 0.6 have run, once those are gone'}
+        name: {type: string, description: 'empty for the subscriptions whose checkpoint names no service, while no process runs them'}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/ServiceSubscription'}}
         consumers: {type: array, description: that its subscriptions own, items: {type: string}}
         processes: {type: array, description: 'the oldest first; none if it is stopped. A killed process stays for 80 s', items: {$ref: '#/components/schemas/ServiceProcess'}}
@@ -3215,7 +3215,7 @@ components:
         startedAt: {type: string, format: date-time}
         seenAt: {type: string, format: date-time, description: it reports at least once a minute}
         version: {type: string, description: of jetmesh}
-        build: {type: string, description: 'a digest of its executable; absent before 0.5'}
+        build: {type: string, description: 'a digest of its executable'}
         stopping: {type: boolean, description: 'it takes no new events, and waits for its handlers'}
     ServiceHealth:
       type: object
@@ -3527,7 +3527,7 @@ components:
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
         errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
         exhausted: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned'}
-        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7'}
+        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed'}
         failedFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-', description: 'of the last failure, inclusive'}
     EventReplayBatch:
       type: object
@@ -4084,7 +4084,7 @@ components:
       required: [items, others]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Skip'}}
-        others: {type: integer, description: 'events of the group that were skipped singly, or by a job that has expired or ran before 0.8'}
+        others: {type: integer, description: 'events of the group that were skipped singly, or by a job that has expired or stored no list'}
     Skip:
       type: object
       required: [job, events]
@@ -4173,7 +4173,7 @@ components:
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         running: {type: array, description: 'up to 20, the longest first', items: {$ref: '#/components/schemas/RunningHandler'}}
         pausedBy: {type: string, description: absent unless the pause was set through this API}
-        pace: {$ref: '#/components/schemas/Pace', x-go-type-skip-optional-pointer: false, description: 'not in a list; absent for webhooks, and while a process is from before 0.7'}
+        pace: {$ref: '#/components/schemas/Pace', x-go-type-skip-optional-pointer: false, description: 'not in a list; absent for webhooks'}
         settings: {type: array, description: 'one entry for each group of processes with the same settings; not in a list, and not for webhooks', items: {$ref: '#/components/schemas/SubscriptionSettings'}}
         withheld: {type: string, description: 'the permission that the token has only for other subscribers; the record then has only name, state and counts'}
     SubscriptionSettings:
@@ -4183,8 +4183,8 @@ components:
       properties:
         instances: {type: array, description: 'the processes, the oldest first', items: {type: string}}
         defaults: {type: string, description: the release whose defaults the program has chosen; absent if it names none}
-        timeoutSeconds: {type: number, format: double, description: absent for a process before 0.7}
-        retryForSeconds: {type: number, format: double, description: 'absent without RetryFor, and for a process before 0.7'}
+        timeoutSeconds: {type: number, format: double}
+        retryForSeconds: {type: number, format: double, description: 'absent without RetryFor'}
         maxAttempts: {type: integer}
         concurrency: {type: integer, description: of each process}
         sharedConnections: {type: integer, description: how many connections of its pool it shares with the other subscriptions of a process}
@@ -4394,18 +4394,10 @@ components:
         since: {x-go-type: json.RawMessage, description: 'when each writer was first pushed or was retired, by its hash'}
     ContractEvidence:
       type: object
-      required: [services, processes]
+      required: [services]
       properties:
         services: {type: array, items: {$ref: '#/components/schemas/ContractService'}}
-        processes: {type: array, description: 'those that have handled the newest 5,000 events', items: {$ref: '#/components/schemas/ContractProcess'}}
         firstPublishedAt: {type: string, format: date-time, description: 'when NATS got one of the oldest events; a younger stream shows that NATS has lost its store'}
-    ContractProcess:
-      type: object
-      required: [instance, consumer, lastAt]
-      properties:
-        instance: {type: string}
-        consumer: {type: string}
-        lastAt: {type: string, format: date-time}
     ContractVerdict:
       type: string
       enum: [safe, breaks, cannot_tell]
@@ -4511,7 +4503,7 @@ components:
         newest: {type: string, format: date-time}
         purgedUntil: {type: string, format: date-time, description: events up to this time are gone}
         retention: {type: string, description: 'the one in force: forever, or a duration such as 7d or 36h'}
-        defaultRetention: {type: string, description: 'the setting of the relay, for types without their own; absent if the relay is from before 0.5'}
+        defaultRetention: {type: string, description: 'the setting of the relay, for types without their own'}
     TopicSubscriber:
       type: object
       required: [consumer, run, lag, waiting, paused]
@@ -4633,13 +4625,13 @@ components:
         verdict: {type: string, description: in a sentence}
         causes: {type: array, description: 'the worst first, at most 100', items: {$ref: '#/components/schemas/Cause'}}
         servers: {type: array, items: {$ref: '#/components/schemas/ServerState'}}
-        checked: {type: boolean, description: 'the causes include the outages that doctor finds; absent before 0.5, and without the permission to view relays or doctor'}
+        checked: {type: boolean, description: 'the causes include the outages that doctor finds; absent without the permission to view relays or doctor'}
         relay: {$ref: '#/components/schemas/Relay'}
         subscriptions: {type: object, required: [total, paused, unattended], properties: {total: {type: integer}, paused: {type: integer}, unattended: {type: integer, description: 'no process runs them, and messages wait'}}}
         outboxes: {type: array, description: 'all that have an admin server in this mesh', items: {$ref: '#/components/schemas/Outbox'}}
         counts: {$ref: '#/components/schemas/MeshCounts', x-go-type-skip-optional-pointer: false}
         causeTotals: {type: array, description: 'of all causes, including those beyond the first 100', items: {$ref: '#/components/schemas/CauseTotal'}}
-        problems: {type: array, description: 'what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none, and before 0.6', items: {$ref: '#/components/schemas/Cause'}}
+        problems: {type: array, description: 'what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none', items: {$ref: '#/components/schemas/Cause'}}
         problemTotals: {type: array, description: 'as causeTotals, of all problems', items: {$ref: '#/components/schemas/CauseTotal'}}
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
@@ -4812,10 +4804,10 @@ components:
         own: {type: boolean, description: this server's}
         admin:
           type: string
-          enum: [running, stopped, outdated, denied, none]
-          x-enum-varnames: [OutboxAdminRunning, OutboxAdminStopped, OutboxAdminOutdated, OutboxAdminDenied, OutboxAdminNone]
+          enum: [running, stopped, denied, none]
+          x-enum-varnames: [OutboxAdminRunning, OutboxAdminStopped, OutboxAdminDenied, OutboxAdminNone]
           description: >-
-            running: an admin server answers for it. stopped: it had one. outdated: its admin server is from before 0.3, and answers no other.
+            running: an admin server answers for it. stopped: it had one.
             denied: its admin server's NATS user lacks the permission to answer. none: it never had one
         relay:
           type: string
@@ -4836,10 +4828,10 @@ components:
         answered: {type: boolean}
         reason:
           type: string
-          enum: [timeout, outdated, no_admin, refused, failed]
-          x-enum-varnames: [OutboxTimeout, OutboxOutdated, OutboxNoAdmin, OutboxRefused, OutboxFailed]
+          enum: [timeout, no_admin, refused, failed]
+          x-enum-varnames: [OutboxTimeout, OutboxNoAdmin, OutboxRefused, OutboxFailed]
           description: >-
-            timeout: no answer within --outbox-timeout. outdated: its admin server is from before 0.3. no_admin: none runs.
+            timeout: no answer within --outbox-timeout. no_admin: none runs.
             refused: NATS or its admin server denied the request. failed: it answered with an error
         detail: {type: string, description: 'the reason for people, with the remedy'}
         own: {type: boolean, description: this server's}
@@ -5285,7 +5277,7 @@ components:
         permission: {type: string}
         target: {type: string}
         targetName: {type: string, description: 'the target in words, such as an event''s type and aggregate; absent if unknown, or if the token may not view the target'}
-        dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or that an admin server before 0.3 recorded'}
+        dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or one whose entry has the status 200'}
         eventId: {type: string, description: 'of the event that was replayed or sent again, where target is another thing'}
         outbox: {type: string, description: name of the outbox in which an admin server or command acted}
         outcome: {type: string, enum: [ok, refused, failed]}

@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -62,15 +63,18 @@ func TestRetireTakesOnlyOutboxesThatAreGone(t *testing.T) {
 			}
 		}
 	}
-	for name, seen := range map[string]time.Time{"legacy": time.Now(), "gone": time.Now().Add(-5 * time.Minute)} {
-		released := client.Outbox{Source: uuid.NewString(), Name: name + ".mesh", SeenAt: seen}
-		data, _ := json.Marshal(released)
-		if _, err := bucket.New(shop.admin.Service.Mesh).Put(t.Context(), "outbox."+released.Source, data, 0, time.Hour); err != nil {
+	announce := func(key string, document any) {
+		data, _ := json.Marshal(document)
+		if _, err := bucket.New(shop.admin.Service.Mesh).Put(t.Context(), key, data, 0, time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		shop.awaitOutbox(name, adminIs(client.OutboxAdminOutdated))
 	}
-	for name, want := range map[string]int{"unused": 200, "gone": 200, "legacy": 409} {
+	gone, denied := uuid.NewString(), uuid.NewString()
+	announce(outboxname.RegistrationKey+gone, client.Outbox{Source: gone, Name: "gone.mesh", SeenAt: time.Now().Add(-5 * time.Minute)})
+	announce(outboxname.EntryKey+denied, outboxname.Entry{Source: denied, Name: "denied", Denied: true, At: time.Now()})
+	shop.awaitOutbox("gone", adminIs(client.OutboxAdminStopped))
+	shop.awaitOutbox("denied", adminIs(client.OutboxAdminDenied))
+	for name, want := range map[string]int{"unused": 200, "gone": 200, "denied": 409} {
 		if r := shop.retire(name); r.status != want {
 			t.Errorf("retire %s: got %s, want %d", name, r, want)
 		}

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/uuid"
-
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -154,17 +152,11 @@ func TestOutboxesThatDoNotAnswerAreNamed(t *testing.T) {
 			}
 		}
 	}
-	released := client.Outbox{Source: uuid.NewString(), Name: "legacy.mesh", SeenAt: time.Now()}
-	data, _ := json.Marshal(released)
-	if _, err := bucket.New(shop.admin.Service.Mesh).Put(t.Context(), "outbox."+released.Source, data, 0, time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	shop.awaitOutbox("legacy", adminIs(client.OutboxAdminOutdated))
 	stopped := shop.awaitOutbox("stopped", adminIs(client.OutboxAdminStopped))
 
 	ctx := access.WithActor(t.Context(), access.Actor{Name: "ada", Person: &access.Person{}})
 	shop.admin.Peers().SetTimeout(peers.DefaultTimeout)
-	const want = "hung:timeout legacy:outdated shop: stopped:no_admin "
+	const want = "hung:timeout shop: stopped:no_admin "
 	meshtest.Await(t, "the reasons "+want, func() bool { // on a busy machine, any outbox may time out once
 		got := reasonsOf(ctx, shop)
 		t.Logf("got %q", got)
@@ -189,7 +181,7 @@ func reasonsOf(ctx context.Context, s *server) (text string) {
 	return text
 }
 
-func TestAdminUserOfAnEarlierReleaseIsToldWhatToGrant(t *testing.T) {
+func TestAdminUserWhoMayNotAskIsToldWhatToGrant(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartFirstReleaseRoles(t)
 	shop := serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin)), outboxNamed("shop"))

@@ -219,7 +219,7 @@ func TestPostponedEventsAreRetryingForMonitorsUnlessTheProgramHasDefaults(t *tes
 		expectCauses("while the services run")
 		m := o.NewMesh()
 		_, err := kv.Change(t.Context(), meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Names.OwnerDurable("adopted"), func(c *mesh.Checkpoint, _ bool) bool {
-			c.Defaults = "" // as when a process of 0.7 stores the checkpoint
+			c.Defaults = "" // a stored checkpoint may lack them
 			return true
 		})
 		if err != nil {

@@ -159,7 +159,7 @@ func TestEraseOfAHeldAggregateReleasesNoneOfItsEvents(t *testing.T) {
 	env := meshtest.New(t)
 	eraser := newEraser(t, env)
 	var last, overtook atomic.Int64
-	sub := mesh.Subscribe("loyalty", mesh.Topic[int64]{Type: "order.placed", AggregateType: "order"}, mesh.FromOldest,
+	sub := mesh.Handle(mesh.Topic[int64]{Type: "order.placed", AggregateType: "order"}.Subscriber("loyalty", mesh.FromOldest),
 		func(_ context.Context, d mesh.Delivery[int64]) error {
 			if d.Data == 1 {
 				return mesh.Permanent(errors.New("broken"))

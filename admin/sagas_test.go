@@ -158,7 +158,7 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 	shop := env.Shop()
 	env.Relay(outbox.RelayConfig{})
 	events := make(chan saga.DeadEvent, 100)
-	m, _ := env.Handle(mesh.On(saga.DefaultDeadConsumer, saga.DeadEventType, func(_ context.Context, d mesh.Delivery[saga.DeadEvent]) error {
+	m, _ := env.Handle(mesh.Handle(mesh.Route[saga.DeadEvent]{Consumer: saga.DefaultDeadConsumer, Type: saga.DeadEventType}, func(_ context.Context, d mesh.Delivery[saga.DeadEvent]) error {
 		events <- d.Data
 		return nil
 	}))

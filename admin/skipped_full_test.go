@@ -102,7 +102,7 @@ func TestCancelledSkipListsOnlyWhatItReached(t *testing.T) {
 	}
 }
 
-func TestSkipOfAnOlderServerSaysThatItHasNoList(t *testing.T) {
+func TestSkipThatWasStoredWithoutAListSaysSo(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))
 	job := s.runJob("/events/skip-batch", client.EventBatch{Ids: s.writeMany("orders", 2)})

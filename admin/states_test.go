@@ -184,7 +184,7 @@ func TestSkippedWaitingEventsNeverRun(t *testing.T) {
 			topic := mesh.Topic[inCents]{Type: "price.imported", AggregateType: "price"}
 			subs := []mesh.Subscription{
 				mesh.Handle(mesh.RawRoute("prices", "order.created"), w.handle),
-				mesh.Subscribe("prices", topic, mesh.FromOldest, func(ctx context.Context, d mesh.Delivery[inCents]) error {
+				mesh.Handle(topic.Subscriber("prices", mesh.FromOldest), func(ctx context.Context, d mesh.Delivery[inCents]) error {
 					return w.handle(ctx, mesh.Delivery[[]byte]{Event: d.Event})
 				}),
 			}
@@ -250,7 +250,7 @@ func TestSkipSaysHowManyEventsALaggingSubscriberLacks(t *testing.T) {
 	env := meshtest.New(t)
 	env.Tuning.CopyBatch, env.Tuning.MaxUnsettled = 2, 2
 	topic := mesh.Topic[inCents]{Type: "price.imported", AggregateType: "price"}
-	started(t, env, mesh.Subscribe("prices", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[inCents]) error { return nil }))()
+	started(t, env, mesh.Handle(topic.Subscriber("prices", mesh.FromOldest), func(context.Context, mesh.Delivery[inCents]) error { return nil }))()
 	s := serve(t, env)
 	err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 		_, err := outbox.New(nil).Publish(t.Context(), tx, slices.Repeat([]mesh.Event{topic.New("P-1", inCents{})}, 6)...)
@@ -378,7 +378,7 @@ func TestListsFilterByTenant(t *testing.T) {
 	}
 	for query, lastColumn := range map[string]string{"format=csv": "replaces", "format=csv&payloads=true": "withheld"} {
 		if text := export(query); strings.Count(text, "\n") != 7 || !strings.Contains(text, ","+lastColumn+"\n") {
-			t.Errorf("got %s; want six events, and the columns of release 0.5", text)
+			t.Errorf("got %s; want six events, and the last column %s", text, lastColumn)
 		}
 	}
 	const skip = `{"filter":{"state":["waiting"],"tenant":"bob"},"dryRun":true}`

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -99,7 +97,7 @@ func TestSkipOfFailuresLeavesAnyNumberOfOrderedPostponements(t *testing.T) {
 		o.Handle(shipping(time.Hour))
 		events := []mesh.Event{meshtest.Event("shipping")}
 		events[0].AggregateID = "broken"
-		for i := range 1010 { // more than a process's report lists
+		for i := range 1010 {
 			events = append(events, meshtest.Event("shipping"))
 			events[i+1].AggregateID = "failed" + strconv.Itoa(i)
 		}
@@ -110,47 +108,6 @@ func TestSkipOfFailuresLeavesAnyNumberOfOrderedPostponements(t *testing.T) {
 			t.Errorf("a skip of failures takes %d events, want 1", p.Total)
 		}
 	})
-}
-
-func TestSkipOfFailuresLeavesOrderedEventsThatRelease07MayHavePostponed(t *testing.T) {
-	incident(t, func(t *testing.T, o *onCall) {
-		o.Relay(outbox.RelayConfig{})
-		_, stop := o.Handle(shipping(time.Hour))
-		ids := o.writeFor("shipping", "broken", "failed")
-		time.Sleep(10 * time.Second)
-		stop()
-		expect := func(total int, note string) {
-			t.Helper()
-			time.Sleep(20 * time.Second)
-			p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"consumer":["shipping"],"planned":false}}`)
-			if p.Total != total || !strings.Contains(fmt.Sprint(p.Notes), note) {
-				t.Errorf("a skip of failures takes %d events, and says %v; want %d and %q", p.Total, p.Notes, total, note)
-			}
-		}
-		// A relay of 0.7 stores no wait.
-		if _, err := o.Pool.Exec(t.Context(), `update mesh.failure set planned_in_order = false; update mesh.outbox set wait_after = null`); err != nil {
-			t.Fatal(err)
-		}
-		expect(1, "")
-		// A process of 0.7 drops the field when it writes a record.
-		l := meshaccess.Engine(o.NewMesh()).Ledger
-		for _, id := range ids {
-			forgetWait(t, l, id)
-		}
-		expect(0, "leaves out 2 retrying events")
-	})
-}
-
-func forgetWait(t *testing.T, l *ledger.Ledger, id string) {
-	t.Helper()
-	rec, revision, err := l.Record(t.Context(), "shipping", id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rec.Wait = ""
-	if _, err := l.Store(t.Context(), rec, revision); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // The rows of a tap's events, like those of another outbox, tell this admin server nothing.

@@ -43,7 +43,7 @@ func (t *Token) State(now time.Time) string {
 }
 
 // A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no
-// permissions, so an admin server of release 0.1 refuses all its requests.
+// permissions.
 type Tenant struct {
 	Name      string   `json:"name"`      // see [jetmesh/webhook/endpoints.Endpoint].Tenant
 	Consumers []string `json:"consumers"` // consumers whose events the tenant's endpoints may receive; default "webhook"

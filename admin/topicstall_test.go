@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func TestOverviewNamesPublishedEventsThatWaitForAnOlderRelay(t *testing.T) {
+func TestOverviewNamesPublishedEventsThatWaitForARelay(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	exec := func(sql string) {
@@ -33,19 +33,19 @@ func TestOverviewNamesPublishedEventsThatWaitForAnOlderRelay(t *testing.T) {
 	}
 	var c client.Cause
 	meshtest.Await(t, "the cause", func() bool {
-		exec(`update mesh.meta set lease_holder = 'old-1', lease_epoch = 1, lease_until = now() + interval '9 seconds'`)
+		exec(`update mesh.meta set lease_holder = 'relay-1', lease_epoch = 1, lease_until = now() + interval '9 seconds'`)
 		c = cause()
-		return c.ErrorCode == "topic_old_relay"
+		return c.ErrorCode == "topic_relay_failing"
 	})
-	if !c.NeedsPerson || c.Count != 1 || !strings.Contains(c.Text, "old-1 is from before 0.3") {
-		t.Errorf("got %+v, want one event that waits for old-1", c)
+	if !c.NeedsPerson || c.Count != 1 || !strings.Contains(c.Text, "relay-1 has not begun to work on them") {
+		t.Errorf("got %+v, want one event that waits for relay-1", c)
 	}
 	exec(`update mesh.meta set lease_until = now()`)
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the cause to end", func() bool { return cause().ErrorCode == "" })
 }
 
-func TestOverviewDoesNotCallACurrentRelayOld(t *testing.T) {
+func TestOverviewNamesTheLeaseHolderThatCopiesNothing(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	s := serve(t, env)
@@ -63,8 +63,7 @@ func TestOverviewDoesNotCallACurrentRelayOld(t *testing.T) {
 		t.Fatal(err)
 	}
 	for holder, epoch := range map[string]int64{"in-the-backup": 0, "recovering (starting)": 1000, state.Lease.Holder: 1000} {
-		// If NATS is slow to answer, the overview guesses until its next reading.
-		meshtest.Await(t, "a cause without a guess at the release of "+holder, func() bool {
+		meshtest.Await(t, "a cause that names "+holder, func() bool {
 			_, err := env.Pool.Exec(t.Context(), `update mesh.meta set lease_holder = $1, lease_epoch = $2, lease_until = now() + interval '9 seconds'`, holder, epoch)
 			return err == nil && slices.ContainsFunc(decoded[client.Overview](s, "GET", "/overview", "").Causes, func(c client.Cause) bool {
 				return c.ErrorCode == "topic_relay_failing" && strings.Contains(c.Text, strings.TrimSuffix(holder, " (starting)"))

@@ -81,7 +81,7 @@ func TestTreeCrossesOutboxes(t *testing.T) {
 	for _, s := range []*server{shop, billing, mail} {
 		s.env.Relay(outbox.RelayConfig{})
 	}
-	err := outbox.InTx(t.Context(), shop.env.Pool, func(tx pgx.Tx) error {
+	err := outbox.New(shop.env.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
 		return writes(stepEvent("", "order.placed", "O-1"), stepEvent("", "cart.emptied", "C-1"))(t.Context(), tx, mesh.Delivery[[]byte]{})
 	})
 	if err != nil {

@@ -29,7 +29,7 @@ func writes(events ...mesh.Event) func(context.Context, pgx.Tx, mesh.Delivery[[]
 			if e.Consumer == "" {
 				_, err = outbox.New(nil).Publish(ctx, tx, e)
 			} else {
-				_, err = outbox.Write(ctx, tx, e)
+				_, err = outbox.New(nil).Write(ctx, tx, e)
 			}
 			if err != nil {
 				return err
@@ -91,7 +91,7 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 		}))
 	executor := command.NewExecutor(s.mesh(t), command.ExecutorConfig{})
 	executor.Handle(command.On("bank", "charge", func(ctx context.Context, _ command.Delivery[int]) error {
-		return outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+		return outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 			return writes(stepEvent("", "card.charged", "C-1"))(ctx, tx, mesh.Delivery[[]byte]{})
 		})
 	}))

@@ -210,9 +210,9 @@ func TestWebhookEndpoints(t *testing.T) {
 		}
 	}
 	// Nor does anybody find one who may read tokens and answers to repeated requests.
-	err = s.admin.Service.Mesh.EachLast(t.Context(), "KV_mesh-admin", "$KV.mesh-admin.>", func(msg jetstream.Msg) {
-		if strings.Contains(string(msg.Data()), "s3cr3t") {
-			t.Errorf("a secret stands under %s", msg.Subject())
+	err = mesh.Documents{Mesh: s.admin.Service.Mesh, Bucket: "mesh-admin"}.All(t.Context(), ">", func(key string, data []byte, _ uint64) {
+		if strings.Contains(string(data), "s3cr3t") {
+			t.Errorf("a secret stands under %s", key)
 		}
 	})
 	if err != nil {

@@ -77,9 +77,9 @@ func (f *fixture) awaitCopies(ids ...string) {
 	})
 }
 
-// What admin servers of release 0.1 write and delete is copied too: what was there before, what changes meanwhile, and what was deleted so
+// What is written and deleted in NATS alone is copied too: what was there before, what changes meanwhile, and what was deleted so
 // long ago that NATS has forgotten it.
-func TestWritesOfOldServersAreCopied(t *testing.T) {
+func TestWritesToNATSAloneAreCopied(t *testing.T) {
 	t.Parallel()
 	f := on(t, meshtest.New(t))
 	token, first := f.token("console"), f.endpoint("first")

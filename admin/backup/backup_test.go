@@ -25,7 +25,7 @@ func keyOf(letter string) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte(letter), 32))
 }
 
-// A fixture is a mesh that people configure as an admin server of release 0.1 does: in NATS alone.
+// A fixture is a mesh that people configure in NATS alone.
 type fixture struct {
 	*meshtest.Env
 	t         *testing.T

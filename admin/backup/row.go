@@ -27,12 +27,12 @@ type row struct {
 	sealedBy    *string // fingerprint of the encryption key; nil if the document has no secret; "" if no key was set
 	streamID    int64
 	revision    uint64
-	savedAt     time.Time // when NATS stored that revision; servers before 0.5 give the time of copying
+	savedAt     time.Time // when NATS stored that revision, or in some rows when it was copied
 	revoked     bool      // the document is a revoked token
 }
 
 // tombstonePrefix, followed by a document's key, is the key of the row that records its deletion. It matches no kind's
-// prefix, so servers before 0.5 do not take the row for a copy.
+// prefix, so the row is not taken for a copy.
 const tombstonePrefix = "deleted."
 
 // laterThan reports whether the row records a later change than a message of its key. The revision alone cannot tell,

@@ -589,11 +589,10 @@ func (e NotificationReceiverKind) Valid() bool {
 
 // Defines values for OutboxAnswerReason.
 const (
-	OutboxFailed   OutboxAnswerReason = "failed"
-	OutboxNoAdmin  OutboxAnswerReason = "no_admin"
-	OutboxOutdated OutboxAnswerReason = "outdated"
-	OutboxRefused  OutboxAnswerReason = "refused"
-	OutboxTimeout  OutboxAnswerReason = "timeout"
+	OutboxFailed  OutboxAnswerReason = "failed"
+	OutboxNoAdmin OutboxAnswerReason = "no_admin"
+	OutboxRefused OutboxAnswerReason = "refused"
+	OutboxTimeout OutboxAnswerReason = "timeout"
 )
 
 // Valid indicates whether the value is a known member of the OutboxAnswerReason enum.
@@ -602,8 +601,6 @@ func (e OutboxAnswerReason) Valid() bool {
 	case OutboxFailed:
 		return true
 	case OutboxNoAdmin:
-		return true
-	case OutboxOutdated:
 		return true
 	case OutboxRefused:
 		return true
@@ -616,11 +613,10 @@ func (e OutboxAnswerReason) Valid() bool {
 
 // Defines values for OutboxInfoAdmin.
 const (
-	OutboxAdminDenied   OutboxInfoAdmin = "denied"
-	OutboxAdminNone     OutboxInfoAdmin = "none"
-	OutboxAdminOutdated OutboxInfoAdmin = "outdated"
-	OutboxAdminRunning  OutboxInfoAdmin = "running"
-	OutboxAdminStopped  OutboxInfoAdmin = "stopped"
+	OutboxAdminDenied  OutboxInfoAdmin = "denied"
+	OutboxAdminNone    OutboxInfoAdmin = "none"
+	OutboxAdminRunning OutboxInfoAdmin = "running"
+	OutboxAdminStopped OutboxInfoAdmin = "stopped"
 )
 
 // Valid indicates whether the value is a known member of the OutboxInfoAdmin enum.
@@ -629,8 +625,6 @@ func (e OutboxInfoAdmin) Valid() bool {
 	case OutboxAdminDenied:
 		return true
 	case OutboxAdminNone:
-		return true
-	case OutboxAdminOutdated:
 		return true
 	case OutboxAdminRunning:
 		return true
@@ -1109,7 +1103,7 @@ type AuditEntry struct {
 	// Count requests that the entry stands for, the latest of which it shows: refused ones of an unknown caller, from one address, or without a remote from several; absent: one
 	Count int `json:"count,omitempty,omitzero"`
 
-	// DryRun the request was a preview: one that was refused, or that an admin server before 0.3 recorded
+	// DryRun the request was a preview: one that was refused, or one whose entry has the status 200
 	DryRun bool `json:"dryRun,omitempty,omitzero"`
 
 	// EventId of the event that was replayed or sent again, where target is another thing
@@ -1633,11 +1627,8 @@ type ContractCheckRequest struct {
 // ContractEvidence defines model for ContractEvidence.
 type ContractEvidence struct {
 	// FirstPublishedAt when NATS got one of the oldest events; a younger stream shows that NATS has lost its store
-	FirstPublishedAt time.Time `json:"firstPublishedAt,omitempty,omitzero"`
-
-	// Processes those that have handled the newest 5,000 events
-	Processes []ContractProcess `json:"processes"`
-	Services  []ContractService `json:"services"`
+	FirstPublishedAt time.Time         `json:"firstPublishedAt,omitempty,omitzero"`
+	Services         []ContractService `json:"services"`
 }
 
 // ContractExportRequest defines model for ContractExportRequest.
@@ -1675,13 +1666,6 @@ type ContractFinding struct {
 	// Subscription of the reader
 	Subscription string          `json:"subscription,omitempty,omitzero"`
 	Verdict      ContractVerdict `json:"verdict"`
-}
-
-// ContractProcess defines model for ContractProcess.
-type ContractProcess struct {
-	Consumer string    `json:"consumer"`
-	Instance string    `json:"instance"`
-	LastAt   time.Time `json:"lastAt"`
 }
 
 // ContractPush defines model for ContractPush.
@@ -2050,7 +2034,7 @@ type Event struct {
 	Running   RunningHandler `json:"running,omitempty,omitzero"`
 	SettledAt time.Time      `json:"settledAt,omitempty,omitzero"`
 
-	// State The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	// State The word that people see. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
 	State  EventState  `json:"state,omitempty,omitzero"`
 	Status EventStatus `json:"status"`
 
@@ -2187,7 +2171,7 @@ type EventDetail struct {
 	Running   RunningHandler `json:"running,omitempty,omitzero"`
 	SettledAt time.Time      `json:"settledAt,omitempty,omitzero"`
 
-	// State The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	// State The word that people see. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
 	State  EventState  `json:"state,omitempty,omitzero"`
 	Status EventStatus `json:"status"`
 
@@ -2287,7 +2271,7 @@ type EventFilter struct {
 	Fingerprint    Values `json:"fingerprint,omitempty,omitzero"`
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
 	Planned *bool `json:"planned,omitempty"`
 
 	// State one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted
@@ -2395,7 +2379,7 @@ type EventReplayBatch struct {
 	ResetRetries bool   `json:"resetRetries,omitempty,omitzero"`
 }
 
-// EventState The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+// EventState The word that people see. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
 type EventState string
 
 // EventStatus defines model for EventStatus.
@@ -2878,7 +2862,7 @@ type JobEvent struct {
 	EventType     string `json:"eventType,omitempty,omitzero"`
 	Id            string `json:"id"`
 
-	// State The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	// State The word that people see. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
 	State EventState `json:"state,omitempty,omitzero"`
 }
 
@@ -3183,7 +3167,7 @@ type OutboxAnswer struct {
 	// Problems in an overview: this outbox's causes that need a person
 	Problems int `json:"problems,omitempty,omitzero"`
 
-	// Reason timeout: no answer within --outbox-timeout. outdated: its admin server is from before 0.3. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+	// Reason timeout: no answer within --outbox-timeout. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 	Reason OutboxAnswerReason `json:"reason,omitempty,omitzero"`
 
 	// Source the outbox's id
@@ -3193,12 +3177,12 @@ type OutboxAnswer struct {
 	State string `json:"state,omitempty,omitzero"`
 }
 
-// OutboxAnswerReason timeout: no answer within --outbox-timeout. outdated: its admin server is from before 0.3. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+// OutboxAnswerReason timeout: no answer within --outbox-timeout. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 type OutboxAnswerReason string
 
 // OutboxInfo defines model for OutboxInfo.
 type OutboxInfo struct {
-	// Admin running: an admin server answers for it. stopped: it had one. outdated: its admin server is from before 0.3, and answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+	// Admin running: an admin server answers for it. stopped: it had one. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
 	Admin OutboxInfoAdmin `json:"admin"`
 
 	// AdminSeenAt when an admin server last announced itself
@@ -3229,7 +3213,7 @@ type OutboxInfo struct {
 	Version string `json:"version,omitempty,omitzero"`
 }
 
-// OutboxInfoAdmin running: an admin server answers for it. stopped: it had one. outdated: its admin server is from before 0.3, and answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+// OutboxInfoAdmin running: an admin server answers for it. stopped: it had one. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
 type OutboxInfoAdmin string
 
 // OutboxInfoRelay silent: no relay has read the outbox's outcomes for 30 seconds. unknown: no relay has started yet, or NATS does not answer
@@ -3253,7 +3237,7 @@ type Overview struct {
 	// Causes the worst first, at most 100
 	Causes []Cause `json:"causes"`
 
-	// Checked the causes include the outages that doctor finds; absent before 0.5, and without the permission to view relays or doctor
+	// Checked the causes include the outages that doctor finds; absent without the permission to view relays or doctor
 	Checked bool `json:"checked,omitempty,omitzero"`
 
 	// Counts all: every subscription and webhook endpoint. outbox: of those, the failed and skipped rows that GET events lists. queues: of all, the webhook endpoints that GET subscriptions does not list. Requires outbox:event:view or outbox:subscription:view.
@@ -3268,7 +3252,7 @@ type Overview struct {
 	// ProblemTotals as causeTotals, of all problems
 	ProblemTotals []CauseTotal `json:"problemTotals,omitempty,omitzero"`
 
-	// Problems what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none, and before 0.6
+	// Problems what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none
 	Problems []Cause       `json:"problems,omitempty,omitzero"`
 	Relay    Relay         `json:"relay,omitempty,omitzero"`
 	Servers  []ServerState `json:"servers"`
@@ -3588,12 +3572,11 @@ type RetiredOutbox struct {
 
 // RunningHandler A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
 type RunningHandler struct {
-	// AggregateId absent if the process is from before 0.8
 	AggregateId   string `json:"aggregateId,omitempty,omitzero"`
 	AggregateType string `json:"aggregateType,omitempty,omitzero"`
 	Attempt       int    `json:"attempt"`
 
-	// CanCancel false for batches, webhooks and processes before 0.7
+	// CanCancel false for batches and webhooks
 	CanCancel bool   `json:"canCancel,omitempty,omitzero"`
 	EventId   string `json:"eventId"`
 	EventType string `json:"eventType"`
@@ -3763,7 +3746,7 @@ type Service struct {
 	// Health that the service is stopped, or else the worst condition of its subscriptions
 	Health ServiceHealth `json:"health"`
 
-	// Name empty for the subscriptions that only processes from before 0.6 have run, once those are gone
+	// Name empty for the subscriptions whose checkpoint names no service, while no process runs them
 	Name string `json:"name"`
 
 	// Processes the oldest first; none if it is stopped. A killed process stays for 80 s
@@ -3810,7 +3793,7 @@ type ServiceList struct {
 
 // ServiceProcess defines model for ServiceProcess.
 type ServiceProcess struct {
-	// Build a digest of its executable; absent before 0.5
+	// Build a digest of its executable
 	Build    string `json:"build,omitempty,omitzero"`
 	Instance string `json:"instance"`
 
@@ -3852,7 +3835,7 @@ type Skip struct {
 type SkipList struct {
 	Items []Skip `json:"items"`
 
-	// Others events of the group that were skipped singly, or by a job that has expired or ran before 0.8
+	// Others events of the group that were skipped singly, or by a job that has expired or stored no list
 	Others int `json:"others"`
 }
 
@@ -3878,7 +3861,7 @@ type SubscriberStatus struct {
 	// ErrorMessage its first 500 characters
 	ErrorMessage string `json:"errorMessage,omitempty,omitzero"`
 
-	// EventState The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	// EventState The word that people see. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
 	EventState  EventState `json:"eventState,omitempty,omitzero"`
 	NextRetryAt time.Time  `json:"nextRetryAt,omitempty,omitzero"`
 
@@ -3939,7 +3922,7 @@ type Subscription struct {
 	Lag  int    `json:"lag"`
 	Name string `json:"name"`
 
-	// Pace not in a list; absent for webhooks, and while a process is from before 0.7
+	// Pace not in a list; absent for webhooks
 	Pace *Pace `json:"pace,omitempty"`
 
 	// Parked of those, waiting for a retry
@@ -4033,14 +4016,12 @@ type SubscriptionSettings struct {
 	LimitRate   int `json:"limitRate,omitempty,omitzero"`
 	MaxAttempts int `json:"maxAttempts"`
 
-	// RetryForSeconds absent without RetryFor, and for a process before 0.7
+	// RetryForSeconds absent without RetryFor
 	RetryForSeconds float64 `json:"retryForSeconds,omitempty,omitzero"`
 
 	// SharedConnections how many connections of its pool it shares with the other subscriptions of a process
-	SharedConnections int `json:"sharedConnections,omitempty,omitzero"`
-
-	// TimeoutSeconds absent for a process before 0.7
-	TimeoutSeconds float64 `json:"timeoutSeconds,omitempty,omitzero"`
+	SharedConnections int     `json:"sharedConnections,omitempty,omitzero"`
+	TimeoutSeconds    float64 `json:"timeoutSeconds,omitempty,omitzero"`
 }
 
 // TenantEvents defines model for TenantEvents.
@@ -4081,7 +4062,7 @@ type TopicList struct {
 
 // TopicLog defines model for TopicLog.
 type TopicLog struct {
-	// DefaultRetention the setting of the relay, for types without their own; absent if the relay is from before 0.5
+	// DefaultRetention the setting of the relay, for types without their own
 	DefaultRetention string    `json:"defaultRetention,omitempty,omitzero"`
 	Kept             int64     `json:"kept"`
 	Newest           time.Time `json:"newest,omitempty,omitzero"`
@@ -4482,7 +4463,7 @@ type WaitReason struct {
 	// Service that runs the subscription
 	Service string `json:"service,omitempty,omitzero"`
 
-	// Since of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when, unless the process or the relay is of 0.7
+	// Since of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when
 	Since time.Time `json:"since,omitempty,omitzero"`
 
 	// Subscription the owner of its consumer
@@ -5376,7 +5357,7 @@ type CountEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
@@ -5438,7 +5419,7 @@ type ListEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
@@ -5521,7 +5502,7 @@ type ExportEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed. Unknown before 0.7
+	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive

@@ -2,8 +2,7 @@ package client
 
 import "encoding/json"
 
-// Values lists the accepted values of one filter field. A single value is encoded as a JSON string, which servers of
-// release 0.1 also accept.
+// Values lists the accepted values of one filter field. A single value is encoded as a JSON string.
 type Values []string
 
 // MarshalJSON encodes a single value as a string, and several as an array.

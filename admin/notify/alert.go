@@ -80,7 +80,7 @@ func (a *Alert) signature() string {
 }
 
 // alertOf converts a single notification to an alert for people. Such notifications come from [Notifier.Notify], or
-// were queued by a server of release 0.1.
+// from a stored notice that has no alert.
 func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	cause := Cause{
 		Text: shortLine(cmp.Or(about.ErrorMessage, about.ErrorCode, about.Source)), Count: 1, Since: about.At,

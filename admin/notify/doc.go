@@ -19,7 +19,7 @@
 // sender dies or loses NATS after the receiver has accepted it and before that is recorded.
 //
 // Attempts are run and retried by [invoke.Try] and [mesh.Record.FailWith], as for events and commands. Their state stays
-// in the notice, because servers since 0.1 claim the same notices: a second queue would send messages twice.
+// in the notice, because all notifiers claim the same notices: a second queue would send messages twice.
 //
 // Each receiver has its own send queue, called a lane, so a dead receiver delays no other. Notifiers only read events,
 // and never delay them.

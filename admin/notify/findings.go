@@ -77,7 +77,7 @@ func (s *survey) readFindings(ctx context.Context) error {
 	}
 	for _, f := range all {
 		if !slices.ContainsFunc(all, func(other *findings) bool { return f.replacedBy(other, s.now) }) {
-			f.hideSamples(s.hide) // a server before 0.4 may have stored them
+			f.hideSamples(s.hide) // stored samples may have hidden fields
 			s.outboxes = append(s.outboxes, *f)
 		}
 	}
@@ -293,7 +293,7 @@ func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 		}
 		f.Problems = append(f.Problems, problem{
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < subhealth.UnservedAfter,
-			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status pending --subscriber " + w.Consumer,
+			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status waiting --subscriber " + w.Consumer,
 			Cause: Cause{
 				Text: quantity.Grouped(int(w.Rows), "event") + " for a subscriber that no service handles", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
 				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),

@@ -94,7 +94,7 @@ func TestLaneKeepsAnIncidentInOrderAndObeysRetryAfter(t *testing.T) {
 	}
 }
 
-func TestNoticesOfOlderServersAreSentButPageNobody(t *testing.T) {
+func TestStoredNoticesWithoutAnAlertAreSentButPageNobody(t *testing.T) {
 	t.Parallel()
 	for format, wanted := range map[string]bool{FormatJSON: true, FormatText: true, FormatPagerDuty: false, FormatSlack: false} {
 		stored := `{"state":"waiting","ruleId":"r","receiver":{"kind":"webhook","target":"u","format":"` + format + `"},"notification":{"id":"n1"}}`

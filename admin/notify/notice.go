@@ -21,8 +21,7 @@ const (
 	stateFailed  = "failed"
 )
 
-// Key prefixes of notices. Notices for people use alertKey, which servers of release 0.1 ignore: those servers would give up on
-// them within minutes, or at once if they have no mail server.
+// Key prefixes of notices. New notices for people use alertKey, but stored ones may have either.
 const (
 	noticeKey = "notice."
 	alertKey  = "alert."
@@ -97,8 +96,7 @@ func decodeNotice(key string, data []byte, revision uint64) (*notice, bool) {
 
 func (n *notice) finished() bool { return n.State == stateSent || n.State == stateFailed }
 
-// backoff is a variable only so that tests can shorten it. Its base gives the first retries the same mean delay as on
-// servers of release 0.1.
+// backoff is a variable only so that tests can shorten it.
 var backoff = mesh.Backoff{Base: 1500 * time.Millisecond, Cap: 5 * time.Minute}
 
 // planRetry records a failed attempt by the same rules as for events and commands, and reports whether a retry follows.

@@ -20,8 +20,7 @@ const (
 	KindEmail   = "email"   // sends mail to the address in target
 )
 
-// Formats of a webhook. Chats and pagers are formats, not kinds, because servers of release 0.1 on the same mesh crash on an
-// unknown kind.
+// Formats of a webhook. Chats and pagers are formats, not kinds.
 const (
 	FormatJSON      = "json"      // a [Notification] for each failure
 	FormatAlert     = "alert"     // an [Alert] as JSON
@@ -139,8 +138,8 @@ func (to Receiver) Shown() Receiver {
 	return to
 }
 
-// restoreMasked restores the stored target and secret of receivers that a client sent back in masked form. Clients
-// of release 0.1 omit the secret instead. Receivers that look alike are matched by their order, so all or none of them
+// restoreMasked restores the stored target and secret of receivers that a client sent back in masked form. A client
+// may omit the secret instead. Receivers that look alike are matched by their order, so all or none of them
 // must come back masked.
 func (r *Rule) restoreMasked(old []Receiver) error {
 	old = slices.Clone(old)

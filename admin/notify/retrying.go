@@ -29,7 +29,7 @@ func (s *survey) failingCommandProblems() (problems []problem) {
 		c := &g.Sample
 		problems = append(problems, problem{
 			Key: retriesPrefix + c.Consumer, Name: retriesPrefix + c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
-			Advice: "fix the cause. The commands are retried until RetryFor ends, and need no replay.\njetmesh commands ls --status failed --subscriber " + c.Consumer,
+			Advice: "fix the cause. The commands are retried until RetryFor ends, and need no replay.\njetmesh commands ls --status failing --subscriber " + c.Consumer,
 			Cause: Cause{
 				Text: quantity.Grouped(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(s.hide("", c.ErrorMessage), c.ErrorCode)),

@@ -139,7 +139,7 @@ func receiverOf(r *Rule, it *notice) *Receiver {
 	}
 	to := &r.Receivers[i]
 	if strings.HasPrefix(it.key, noticeKey) && to.forPeople() && to.Kind == KindWebhook && to.Format != FormatText {
-		return nil // servers of release 0.1 queue every failure, even for alert formats that they do not know
+		return nil // such a notice is about a single failure, which must not page anybody
 	}
 	return to
 }
@@ -155,7 +155,7 @@ func (n *Notifier) syncAfterConflict(ctx context.Context) bool {
 
 // attemptSend makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
 func (n *Notifier) attemptSend(ctx context.Context, r *Rule, to *Receiver, m message) (f *invoke.Failure, err error) {
-	if m.Notification != nil { // a server before 0.4 may have queued it
+	if m.Notification != nil { // it may have been stored with hidden fields
 		m.Notification = new(n.withoutHidden(ctx, *m.Notification))
 	}
 	if m.Alert == nil && to.forPeople() {

@@ -57,7 +57,7 @@ func (s *survey) subscriptionProblems(context.Context) (found surveyResult, err 
 		if !unserved || c.Level != subhealth.Attention || h.Waiting == 0 {
 			continue
 		}
-		// Processes of release 0.1 do not register, and a busy process has no pull waiting. So any progress restarts the clock.
+		// A busy process has no pull waiting, so any progress restarts the clock.
 		condition := "unserved " + sub.Name
 		if d := sub.Durable; d != nil {
 			condition = fmt.Sprintln(condition, d.Delivered, d.Answered)

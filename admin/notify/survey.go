@@ -208,7 +208,7 @@ func (s *survey) commandProblems(context.Context) (found surveyResult, err error
 		c := &g.Latest
 		found.problems = append(found.problems, problem{
 			Key: c.Consumer, Name: c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
-			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --subscriber " + c.Consumer,
+			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failing --subscriber " + c.Consumer,
 			Cause: Cause{
 				Text: quantity.Grouped(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(s.hide("", c.ErrorMessage), c.ErrorCode)),

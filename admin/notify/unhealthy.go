@@ -11,8 +11,8 @@ import (
 	"jetmesh/admin/internal/verdict"
 )
 
-// verdictsKey is the prefix of a bucket key; findings.Key follows. Notifiers of 0.6 would overwrite a verdict that was a
-// part of the findings.
+// verdictsKey is the prefix of a bucket key; findings.Key follows. A notifier without an overview would overwrite a verdict
+// that was a part of the findings.
 const verdictsKey = "verdicts."
 
 // A sharedVerdict holds one outbox's problems of the source outbox.unhealthy. Only that outbox's admin servers find them,

@@ -73,3 +73,21 @@ func TestCauseThatDoesNotEndByItselfAlertsWithoutTheUsualWait(t *testing.T) {
 		t.Errorf("got the alerts %+v, want only that of the lasting cause", alerts)
 	}
 }
+
+// No cause has the condition topic_old_relay, but a stored incident may.
+func TestStoredIncidentOfAnUnknownConditionIsResolved(t *testing.T) {
+	t.Parallel()
+	env, hook, c := meshtest.New(t), newReceiver(t, nil), new(clock)
+	cfg := notify.Config{Mesh: meshOn(t, env.NC), DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}
+	finding := func(causes ...verdict.Cause) func(*notify.Notifier) {
+		return func(n *notify.Notifier) {
+			n.AlertOn(func(context.Context) verdict.Verdict { return verdict.Verdict{Causes: causes} })
+		}
+	}
+	first, stop := start(t, cfg, c.drive, finding(verdict.Cause{Condition: "topic_old_relay", Text: "Published events wait."}))
+	create(t, first, notify.Rule{Source: notify.SourceOutboxUnhealthy, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
+	awaitAlert(t, first, c, hook, "(topic old relay) needs attention")
+	stop()
+	next, _ := start(t, cfg, c.drive, finding())
+	awaitAlert(t, next, c, hook, "Resolved: ")
+}

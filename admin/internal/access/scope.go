@@ -11,8 +11,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// A scoped permission, such as outbox:event:skip@mail, covers one subscriber. The scope is part of the name, so a server
-// before 0.8 grants nothing for it. [Actor.May] is false for it too, so code that knows no scopes withholds everything.
+// A scoped permission, such as outbox:event:skip@mail, covers one subscriber. The scope is part of the name, so
+// [Actor.May] is false for it, and code that knows no scopes withholds everything.
 
 // ViewJobs is the permission to view jobs that others have started.
 const ViewJobs = "outbox:job:view"

@@ -14,7 +14,7 @@ import (
 )
 
 // A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no
-// permissions, so an admin server of release 0.1 refuses all its requests.
+// permissions.
 type Tenant struct {
 	Name      string   `json:"name"`      // the value of Tenant in this customer's endpoints
 	Consumers []string `json:"consumers"` // consumers whose events the tenant's endpoints may receive; default "webhook"

@@ -24,7 +24,6 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 	if err != nil {
 		return handler.Out{}, err
 	}
-	markUnscoped(ctx, all)
 	found := all.found()
 	if len(found) == 0 {
 		return handler.Out{}, all.notFound()
@@ -76,25 +75,11 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 	return handler.Out{Body: merged}, nil
 }
 
-// markUnscoped counts an outbox as unanswered if its server knows no scopes. Its calm overview lacks the team's problems.
-func markUnscoped(ctx context.Context, all parts[client.Overview]) {
-	if access.ActorOf(ctx).ScopeOf(access.ViewEvents) == nil {
-		return
-	}
-	for i := range all {
-		if p := &all[i]; p.body != nil && len(p.body.Subscribers) == 0 {
-			p.body = nil
-			p.Reason = client.OutboxRefused
-			p.Detail = "its admin server is older than 0.8, and knows no permissions for single subscribers: upgrade it"
-		}
-	}
-}
-
-// mergedProblems merges the problems in the same way as the causes. A server before 0.6 has only causes.
+// mergedProblems merges the problems in the same way as the causes.
 func mergedProblems(all parts[client.Overview], mayViewRelays bool) []client.Cause {
 	all = slices.Clone(all)
 	for i, p := range all {
-		if p.body != nil && p.body.Problems != nil {
+		if p.body != nil {
 			all[i].body = new(*p.body)
 			all[i].body.Causes = p.body.Problems
 		}
@@ -175,14 +160,9 @@ func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.
 			c.Command += outboxFlag(o)
 			causes = append(causes, c)
 		}
-		if mayViewRelays && !p.body.Checked {
-			causes = append(causes, client.Cause{Kind: "relay", Code: client.EventsWaiting, ErrorCode: overview.ChecksUnknown, Source: o.Source,
-				Text:   "The admin server of outbox " + o.Name + " is older than 0.5, and misses some outages.",
-				Remedy: "Upgrade it. Until then, run doctor with its database.", Command: "doctor"})
-		}
 	} else {
-		// An outbox may run without an admin server, and a deploy may last days. Neither needs the operator on call.
-		expected := o.Admin == client.OutboxAdminNone || o.Admin == client.OutboxAdminOutdated || p.Reason == client.OutboxRefused
+		// An outbox may run without an admin server, or with one that refuses. Neither needs the operator on call.
+		expected := o.Admin == client.OutboxAdminNone || p.Reason == client.OutboxRefused
 		causes = append(causes, client.Cause{Kind: "relay", Code: client.OutboxUnanswered, NeedsPerson: !expected, Source: o.Source,
 			ErrorCode: string(p.Reason), Text: sentence("Outbox " + o.Name + " did not answer: " + p.Detail), Command: "relays"})
 	}

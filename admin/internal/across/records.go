@@ -62,17 +62,10 @@ func (s *Handlers) ListRelays(ctx context.Context, r peers.Request) (handler.Out
 func (s *Handlers) EraseAggregate(ctx context.Context, r peers.Request) (handler.Out, error) {
 	all, err := askAll[client.ErasureJobs](ctx, s, r)
 	started := client.ErasureJobs{Items: []client.Job{}}
-	for i := range all {
-		p := &all[i]
-		if p.body == nil && p.Reason == "" { // a 404: the path is unknown there
-			p.Reason = client.OutboxOutdated
-			p.Detail = "its admin server cannot erase: upgrade it"
-		}
-		if p.body != nil {
-			for _, job := range p.body.Items {
-				job.Outbox = p.Outbox.Name
-				started.Items = append(started.Items, job)
-			}
+	for _, p := range all.found() {
+		for _, job := range p.body.Items {
+			job.Outbox = p.Outbox.Name
+			started.Items = append(started.Items, job)
 		}
 	}
 	started.Asked = all.asked()

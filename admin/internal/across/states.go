@@ -14,7 +14,7 @@ import (
 
 // CountEvents sums up the counts of all outboxes.
 func (s *Handlers) CountEvents(ctx context.Context, r peers.Request) (handler.Out, error) {
-	all, err := askForStates[client.EventCounts](ctx, s, r)
+	all, err := askAll[client.EventCounts](ctx, s, r)
 	sum := sumStates(all, func(c *client.EventCounts) *client.EventCounts { return c })
 	sum.Asked = all.asked()
 	return handler.Out{Body: *sum}, err
@@ -22,7 +22,7 @@ func (s *Handlers) CountEvents(ctx context.Context, r peers.Request) (handler.Ou
 
 // ListServices returns the services of the first answer, with the counts of all outboxes.
 func (s *Handlers) ListServices(ctx context.Context, r peers.Request) (handler.Out, error) {
-	all, err := askForStates[client.ServiceList](ctx, s, r)
+	all, err := askAll[client.ServiceList](ctx, s, r)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -48,7 +48,7 @@ func (s *Handlers) WithAllStates(own func(context.Context, handler.In[handler.No
 		if err != nil {
 			return out, err
 		}
-		all, err := askForStates[client.ServiceList](ctx, s, peers.Request{Path: "/services"})
+		all, err := askAll[client.ServiceList](ctx, s, peers.Request{Path: "/services"})
 		states := ownersStates(all)
 		recount := func(sub *client.Subscription) {
 			if sub.Kind == mesh.KindOwner && sub.Exists {
@@ -86,24 +86,6 @@ func backlogFall(all parts[client.ServiceList], subscription string) (sum *float
 		}
 	}
 	return sum
-}
-
-// askForStates is askAll for a path that servers before 0.6 do not know.
-func askForStates[T any](ctx context.Context, s *Handlers, r peers.Request) (parts[T], error) {
-	all, err := askAll[T](ctx, s, r)
-	if err != nil {
-		return nil, err
-	}
-	for i := range all {
-		if p := &all[i]; p.body == nil && p.Reason == "" {
-			p.Reason = client.OutboxOutdated
-			p.Detail = "its admin server cannot count events by state: upgrade it"
-		}
-	}
-	if len(all.found()) == 0 {
-		return nil, all.notFound()
-	}
-	return all, nil
 }
 
 // ownersStates returns a function that sums up an owner's counts in all outboxes.

@@ -54,7 +54,7 @@ func TargetName(response []byte) string {
 var bulkActions = []string{"replayEvents", "skipEvents", "failEvents", "dispatchEvents", "replayCommands", "skipCommands", "failCommands", "succeedCommands",
 	"replayDeadLetters", "discardDeadLetters", "replayToWebhookEndpoint"}
 
-// wasPreview recognizes a preview that a server before 0.3 logged as an action. A preview has status 200, and a started
+// wasPreview recognizes a preview whose entry lacks DryRun. A preview has status 200, and a started
 // job has 202.
 func wasPreview(e *client.AuditEntry) bool {
 	return e.Status == http.StatusOK && slices.Contains(bulkActions, e.Action)

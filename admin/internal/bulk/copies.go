@@ -156,8 +156,6 @@ func obstacleTo(gap published.Gap, report *subscribers.Report, all []subscribers
 		return gap.Consumer + " gets no copies while its rebuild waits for the read model to be emptied."
 	case stopped == subscribers.StoppedExhausted:
 		return gap.Consumer + " has too many failed and held events to get more copies: replay or skip those."
-	case stopped == subscribers.StoppedUnsettled && !report.TakesCopyRequests:
-		return "The active relay is older than 0.6, and copies no more while " + gap.Consumer + " has a backlog: upgrade it."
 	}
 	return ""
 }

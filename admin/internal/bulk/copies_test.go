@@ -30,22 +30,21 @@ func TestWaitForCopiesEndsWithoutProgress(t *testing.T) {
 
 func TestObstaclesToCopiesAreNamed(t *testing.T) {
 	t.Parallel()
-	stopped := func(reason string, takesRequests bool) *subscribers.Report {
-		return &subscribers.Report{TakesCopyRequests: takesRequests, Consumers: map[string]subscribers.Progress{"sms": {Stopped: reason}}}
+	stopped := func(reason string) *subscribers.Report {
+		return &subscribers.Report{Consumers: map[string]subscribers.Progress{"sms": {Stopped: reason}}}
 	}
 	gap := published.Gap{Consumer: "sms"}
 	rebuilding := []subscribers.Subscriber{{Consumer: "sms", Run: 1, Marks: subscribers.Marks{Paused: 1}}}
 	for want, got := range map[string]string{
-		"older than 0.6":  obstacleTo(gap, stopped(subscribers.StoppedUnsettled, false), nil),
-		"too many failed": obstacleTo(gap, stopped(subscribers.StoppedExhausted, true), nil),
-		"its rebuild":     obstacleTo(gap, stopped("", true), rebuilding),
-		"only taps":       obstacleTo(published.Gap{Consumer: "sms", TapsOnly: true}, stopped("", true), nil),
+		"too many failed": obstacleTo(gap, stopped(subscribers.StoppedExhausted), nil),
+		"its rebuild":     obstacleTo(gap, stopped(""), rebuilding),
+		"only taps":       obstacleTo(published.Gap{Consumer: "sms", TapsOnly: true}, stopped(""), nil),
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	if got := obstacleTo(gap, stopped(subscribers.StoppedUnsettled, true), nil); got != "" {
-		t.Errorf("got %q; want no obstacle at a relay that takes requests", got)
+	if got := obstacleTo(gap, stopped(subscribers.StoppedUnsettled), nil); got != "" {
+		t.Errorf("got %q; want no obstacle for a subscriber with a backlog", got)
 	}
 }

@@ -109,24 +109,9 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 				return nil, err
 			}
 		}
-		unstored, err := s.unstored(ctx)
-		if err != nil {
-			return nil, err
-		}
-		onlyFailures := b.Filter != nil && b.Filter.Planned != nil && !*b.Filter.Planned
 		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c outbox.Selected) (wanted bool) {
 			if !access.ScopeOf(ctx).Covers(c.Consumer) {
 				return true // the job refuses it, and the preview says nothing about it
-			}
-			if unstored.Postponed[c.ID] && onlyFailures {
-				return false
-			}
-			if unstored.Doubtful[c.ID] && onlyFailures {
-				missed.doubtful++
-				return false
-			}
-			if unstored.Postponed[c.ID] && kind != client.ReplayEvents {
-				missed.postponed++
 			}
 			missed.note(c)
 			return true

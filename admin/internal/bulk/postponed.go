@@ -2,13 +2,11 @@ package bulk
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/jobs"
-	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
@@ -65,22 +63,7 @@ func (s *Handlers) postponedAmong(ctx context.Context, ids []string) (postponed 
 	return postponed, err
 }
 
-// unstored returns the postponements that no query finds.
-func (s *Handlers) unstored(ctx context.Context) (snapshot.Unstored, error) {
-	snap := s.Snapshots.Recent(ctx)
-	u := snap.Unstored()
-	stored, err := s.postponedAmong(ctx, slices.Collect(maps.Keys(u.Postponed)))
-	for _, id := range stored {
-		delete(u.Postponed, id)
-	}
-	return u, err
-}
-
 func (u *unreached) notePostponed() []string {
-	if u.doubtful > 0 {
-		return []string{"This leaves out " + quantity.Of(u.doubtful, "retrying event") + " of an ordered subscriber. Before 0.8, only its process can tell which are postponed, " +
-			"and none reports that now. Try again once the service has run for half a minute, or do not filter out postponed events."}
-	}
 	if u.postponed == 0 {
 		return nil
 	}

@@ -15,7 +15,7 @@ func TestSkipWarnsOnlyOfPublishedEvents(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
-	env.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return nil }))
+	env.Handle(mesh.Handle(topic.Subscriber("mail", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return nil }))
 	env.Relay(outbox.RelayConfig{})
 	var sample skipSample
 	expect := func(what string, want int) {

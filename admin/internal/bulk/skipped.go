@@ -40,7 +40,7 @@ func unlistedWarning(doc jobs.Job, listed int) string {
 	const remedy = " Find them among the skipped events, with a filter."
 	switch {
 	case doc.Finished() && listed < doc.Replayed:
-		return fmt.Sprintf("The job lists only %s of the %s that it has skipped: an admin server before 0.8 has run it, or its list has expired.",
+		return fmt.Sprintf("The job lists only %s of the %s that it has skipped: its list was not stored, or has expired.",
 			quantity.Number(listed), quantity.Grouped(doc.Replayed, "event")) + remedy
 	case doc.Canceled && doc.Interrupted:
 		return "The job was cancelled after its server had died, so its list may lack the events of its last steps." + remedy
@@ -134,7 +134,7 @@ func (s *Handlers) replaySkipped(ctx context.Context, b *Batch[client.EventFilte
 			listed += len(skipped)
 		}
 		if listed == 0 && skip.Replayed > 0 {
-			return problem.New(409, problem.CodeConflict, "the job has no list of its events, because an admin server before 0.8 has run it: select the skipped events with a filter")
+			return problem.New(409, problem.CodeConflict, "the job has no list of its events: select the skipped events with a filter")
 		}
 		return nil
 	}

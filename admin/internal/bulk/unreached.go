@@ -31,7 +31,6 @@ type unreached struct {
 	notes      []string
 	sample     skipSample
 	postponed  int // the selected events that their handler has postponed
-	doubtful   int // the events that were left out, because they may be postponed
 
 	consumers map[string]bool // of the events that the request means
 	running   map[string]bool // by event id: whether the request has selected that running event

@@ -71,7 +71,7 @@ func (c *check) isDeployed(r shape.Reader, stored []shape.Reader) bool {
 	})
 }
 
-// mayBeReset reports whether a reset could deliver the whole log to a reader. A file of release 0.4 does not tell, so
+// mayBeReset reports whether a reset could deliver the whole log to a reader. A file may lack Reset, so
 // the running processes count too.
 func (c *check) mayBeReset(r shape.Reader) bool {
 	subscribes := c.state.subscribed[route{r.Consumer, r.Type}] || c.willSubscribe(r)
@@ -92,7 +92,7 @@ func (c *check) willSubscribe(r shape.Reader) bool {
 
 func (c *check) mayGetHistory(r shape.Reader, isNew bool) bool {
 	switch r.From {
-	case "": // a file of release 0.3 does not say where a reader starts
+	case "": // the file does not say where the reader starts
 		return isNew && !r.Reply
 	case shape.FromTime:
 		return c.willSubscribe(r) || r.Tap && isNew

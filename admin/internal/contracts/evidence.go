@@ -9,18 +9,13 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
-	"jetmesh/mesh/event"
 )
 
 // restartWindowAfterStoreLoss is how long services are given to start again and store their shapes after NATS has lost
 // its store. During this time some readers may be unknown, so a check of writers says "cannot tell".
 const restartWindowAfterStoreLoss = 24 * time.Hour
 
-// addEvidence asks each outbox for the facts that NATS lacks: the pushed files, and the processes that have recently
-// handled events. It also detects a recent loss of the NATS store.
+// addEvidence asks each outbox for its pushed files. It also detects a recent loss of the NATS store.
 func (c *check) addEvidence(ctx context.Context) error {
 	answers, err := c.Peers.CallAll(ctx, peers.Request{Path: "/contracts/evidence"})
 	if err != nil {
@@ -33,7 +28,6 @@ func (c *check) addEvidence(ctx context.Context) error {
 	created := bucket.CachedInfo().Created
 	now := c.Mesh.Now()
 	var files []service
-	var processes []client.ContractProcess
 	for _, a := range answers {
 		var e client.ContractEvidence
 		if o := decodeAnswer(a, &e); !o.Answered {
@@ -47,13 +41,12 @@ func (c *check) addEvidence(ctx context.Context) error {
 				files = append(files, pushed)
 			}
 		}
-		processes = append(processes, e.Processes...)
 		if !e.FirstPublishedAt.IsZero() && e.FirstPublishedAt.Before(created) && now.Sub(created) < restartWindowAfterStoreLoss {
 			c.storeLostAt = created
 		}
 	}
 	c.addLatestFiles(files)
-	return c.addUnlistedProcesses(ctx, processes, now)
+	return nil
 }
 
 func (c *check) addCannotTell(format string, args ...any) {
@@ -76,24 +69,4 @@ func (s *state) addService(pushed service) {
 			s.add(reader{Reader: r, hash: hashOf(r), pushed: true})
 		}
 	}
-}
-
-// addUnlistedProcesses adds a reader of unknown shape for each process that has just handled events, but has never been
-// in the roster. Processes of release 0.1 do not appear there.
-func (c *check) addUnlistedProcesses(ctx context.Context, processes []client.ContractProcess, now time.Time) error {
-	bucket := meshaccess.Engine(c.Mesh).Registry.Checkpoints.Bucket
-	for _, p := range processes {
-		sub := c.state.owners[p.Consumer]
-		if sub == nil || c.state.instances[p.Instance] || now.Sub(p.LastAt) > roster.StaleAfter-roster.HeartbeatInterval {
-			continue
-		}
-		listed, err := roster.WasListed(ctx, bucket, event.KeyToken(p.Instance))
-		if err != nil {
-			return err
-		}
-		if !listed {
-			c.state.add(unknownReader(sub, p.Consumer, mesh.AnyType, reasonUnlisted, true))
-		}
-	}
-	return nil
 }

@@ -24,7 +24,7 @@ func (c *check) flowsToTry() []shape.Reader {
 	flows := slices.Clone(c.file.Flows)
 	for _, f := range flows {
 		if f.Steps == nil {
-			c.noteLeftOut("the steps of " + f.Subscription + ", which the file lacks: write it with release 0.5")
+			c.noteLeftOut("the steps of " + f.Subscription + ", which the file lacks: write it again")
 		}
 	}
 	for _, old := range slices.Concat(c.base.Flows, c.pushed.Flows) {

@@ -24,9 +24,7 @@ import (
 
 // The reasons why a reader's shape is unknown. Each continues a sentence that begins with the reader's name.
 const (
-	reasonRelease02      = "runs in a process of release 0.2, which stores no shapes"
 	reasonNotStored      = "runs in a process that has not stored its shapes"
-	reasonUnlisted       = "has just run in a process that is not listed, as those of release 0.1 are not"
 	reasonStopped        = "has no running process, and no stored shapes"
 	reasonMoved          = "has taken over a consumer, and has stored no shapes for it"
 	reasonNoSubscription = "gets this type, but has no subscription: NATS may have lost it"
@@ -72,7 +70,6 @@ type state struct {
 	owners        map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
 	documents     map[string]*readers.Document
 	running       map[string][]string // see readers.Running
-	instances     map[string]bool     // the listed processes
 	subscribed    map[route]bool      // false once an operator has unsubscribed the consumer
 	stored        map[string]bool     // the types of which an outbox has events
 	resettable    map[string]bool     // the consumers that run with OnReset
@@ -119,14 +116,13 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
 		hasSubscription: map[string]bool{endpoints.TopicsConsumer: true}, flowsWithoutShapes: map[string]string{},
 		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents,
-		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{}, resettable: map[string]bool{},
+		subscribed: map[route]bool{}, stored: map[string]bool{}, resettable: map[string]bool{},
 		publishedAt: map[string]time.Time{}, writtenAt: map[route]time.Time{},
 	}
 	infos := map[string][]roster.SubscriptionInfo{}
 	running := readers.Running(processes)
 	s.running = running
 	for _, p := range processes {
-		s.instances[p.Instance] = true
 		for _, info := range p.Subscriptions {
 			infos[info.Name] = append(infos[info.Name], info)
 			for _, consumer := range info.ReadModels {
@@ -218,7 +214,7 @@ func (s *state) addMoved(sub *mesh.SubscriptionState, versions []readers.Version
 		stored := slices.ContainsFunc(versions, func(v readers.Version) bool {
 			return v.NoRoom || slices.ContainsFunc(v.Readers, func(r readers.Reader) bool { return r.Consumer == consumer })
 		})
-		running := slices.ContainsFunc(infos, func(i roster.SubscriptionInfo) bool { return i.Routes == nil || i.Routes[consumer] != nil })
+		running := slices.ContainsFunc(infos, func(i roster.SubscriptionInfo) bool { return i.Routes[consumer] != nil })
 		if !stored && !running && !isFlow(consumer) { // a flow may read nothing but replies
 			s.add(unknownReader(sub, consumer, mesh.AnyType, reasonMoved, false))
 		}
@@ -248,17 +244,9 @@ func (s *state) shape(doc *readers.Document, hash string) shape.Shape {
 
 // addProcess adds the handlers of a process whose shapes are not stored.
 func (s *state) addProcess(sub *mesh.SubscriptionState, info roster.SubscriptionInfo) {
-	reason := reasonNotStored
-	if info.Readers == "" {
-		reason = reasonRelease02
-	}
 	for _, consumer := range sub.Consumers {
-		types := info.Types
-		if info.Routes != nil {
-			types = info.Routes[consumer]
-		}
-		for _, eventType := range types {
-			s.add(unknownReader(sub, consumer, eventType, reason, true))
+		for _, eventType := range info.Routes[consumer] {
+			s.add(unknownReader(sub, consumer, eventType, reasonNotStored, true))
 		}
 	}
 }
@@ -302,8 +290,8 @@ func decodeAnswer(a peers.Answer, body any) client.OutboxAnswer {
 	o := a.Summary()
 	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, body) != nil) {
 		o.Answered = false
-		o.Reason = client.OutboxOutdated
-		o.Detail = "its admin server does not know this request: upgrade it"
+		o.Reason = client.OutboxFailed
+		o.Detail = "its answer cannot be read"
 	}
 	return o
 }

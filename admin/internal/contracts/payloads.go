@@ -116,7 +116,7 @@ func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
 		}
 		w = readerColumns{append(w.consumers, r.Consumer), append(w.types, r.Type), append(w.starts, r.From), append(w.taps, r.Tap)}
 	}
-	pushed, err := h.ownServices(ctx)
+	pushed, err := h.services(ctx, h.DB)
 	if err != nil {
 		return err
 	}

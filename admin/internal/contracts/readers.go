@@ -122,8 +122,7 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change, flows []sh
 		file.Readers = append(file.Readers, ch.Reader)
 		base.Readers = append(base.Readers, ch.deployed...)
 	}
-	// Always send the field base, even as null. An older server, which tries only a sample, then refuses the request.
-	request := map[string]*shape.File{"file": &file, "base": nil}
+	request := map[string]*shape.File{"file": &file}
 	if len(base.Readers) > 0 {
 		request["base"] = &base
 	}

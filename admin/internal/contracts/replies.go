@@ -23,7 +23,7 @@ func flowConsumers(file shape.File, r shape.Reader) (consumers []string) {
 			consumers = append(consumers, data.Consumer)
 		}
 	}
-	if consumers == nil { // a file of release 0.3 lists no flows
+	if consumers == nil { // the file lists no flows
 		return []string{r.Subscription}
 	}
 	return consumers

@@ -114,7 +114,7 @@ func (h *Handlers) RemoveContracts(ctx context.Context, r handler.In[client.Remo
 	if !bounds.HasControl(r.Id) {
 		err = h.DB.QueryRow(ctx, h.Schema.SQL(`delete from {{schema}}.contract where service = $1 returning pushed_at`), r.Id).Scan(&removed.PushedAt)
 	}
-	if errors.Is(err, pgx.ErrNoRows) || anydriver.SQLState(err) == pgerrcode.UndefinedTable {
+	if errors.Is(err, pgx.ErrNoRows) {
 		err = problem.New(http.StatusNotFound, problem.CodeNotFound, fmt.Sprintf("this outbox has no contracts file of the service %.80q", r.Id))
 	}
 	removed.PushedAt = removed.PushedAt.UTC()
@@ -134,30 +134,15 @@ func (h *Handlers) services(ctx context.Context, db querier) ([]client.ContractS
 	})
 }
 
-// ownServices returns the files that were pushed to this outbox. It returns none if the schema does not have the table
-// contract yet.
-func (h *Handlers) ownServices(ctx context.Context) ([]client.ContractService, error) {
-	all, err := h.services(ctx, h.DB)
-	if anydriver.SQLState(err) == pgerrcode.UndefinedTable {
-		return []client.ContractService{}, nil
-	}
-	return all, err
-}
+const selectFirstPublished = `select min(published_at) from (select published_at from {{schema}}.outbox order by seq limit 1000) o`
 
-const (
-	selectProcesses = `
-select locked_by, consumer, max(started_at) from (select locked_by, consumer, started_at, status from {{schema}}.outbox order by seq desc limit 5000) o
-where status = 'dispatched' and locked_by is not null and started_at is not null group by 1, 2`
-	selectFirstPublished = `select min(published_at) from (select published_at from {{schema}}.outbox order by seq limit 1000) o`
-)
-
-// GetContractEvidence returns this outbox's input to a check: its pushed files, the processes that have recently
-// handled its events, and when its oldest events were published.
+// GetContractEvidence returns this outbox's input to a check: its pushed files, and when its oldest
+// events were published.
 func (h *Handlers) GetContractEvidence(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	var e client.ContractEvidence
 	var first *time.Time
 	var err error
-	if e.Services, err = h.ownServices(ctx); err != nil {
+	if e.Services, err = h.services(ctx, h.DB); err != nil {
 		return handler.Out{}, err
 	}
 	if err := h.DB.QueryRow(ctx, h.Schema.SQL(selectFirstPublished)).Scan(&first); err != nil {
@@ -165,11 +150,5 @@ func (h *Handlers) GetContractEvidence(ctx context.Context, _ handler.In[handler
 	} else if first != nil {
 		e.FirstPublishedAt = first.UTC()
 	}
-	rows, _ := h.DB.Query(ctx, h.Schema.SQL(selectProcesses)) // CollectRows returns the error
-	e.Processes, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (p client.ContractProcess, err error) {
-		err = row.Scan(&p.Instance, &p.Consumer, &p.LastAt)
-		p.LastAt = p.LastAt.UTC()
-		return p, err
-	})
-	return handler.Out{Body: e}, err
+	return handler.Out{Body: e}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -19,6 +20,7 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
@@ -207,6 +209,9 @@ func (x *erasure) places() (byAggregate, byID []place) {
 func search(ctx context.Context, places []place) (reports []placeReport, steps [][]func() error, err error) {
 	for _, place := range places {
 		found, err := place.find(ctx)
+		if anydriver.SQLState(err) == pgerrcode.UndefinedTable {
+			err = fmt.Errorf("the schema lacks migrations: run `jetmesh migrate up`: %w", err)
+		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("admin: search %s: %w", place.name, err)
 		}
@@ -312,9 +317,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	})
 }
 
-// unownedRows reads the column unowned through to_jsonb, because a schema that is not migrated yet lacks it.
-const unownedRows = `select id::text from {{schema}}.outbox o` + whereAggregate + ` and consumer = any($3) and status = 'dispatched'
-	and to_jsonb(o) @> '{"unowned": true}'`
+const unownedRows = `select id::text from {{schema}}.outbox o` + whereAggregate + ` and consumer = any($3) and status = 'dispatched' and unowned`
 
 // findHandovers marks as unfinished the events that only taps have received and whose consumer now has an owner. If
 // they were erased, the owner would never get them.

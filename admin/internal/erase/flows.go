@@ -18,7 +18,8 @@ import (
 func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 	store := flowstore.Store{DB: x.DB, Schema: x.Schema}
 	if ok, err := store.Readable(ctx); !ok {
-		return nil, errors.Join(err, x.noteUnreadableFlows(ctx))
+		x.recipients["flows: the database user may not read them; erase again as the schema's owner"] = true
+		return nil, err
 	}
 	for cursor := ""; ; {
 		var page []flowstore.Row
@@ -53,10 +54,7 @@ func (x *erasure) keptEvents(ctx context.Context) (steps []func() error, err err
 	var ids []string
 	err = x.db().QueryRow(ctx, x.Schema.SQL(`select array(select distinct event_id::text from {{schema}}.flow_kept`+whereAggregate+`)`),
 		x.aggregateType, x.aggregateID).Scan(&ids)
-	switch anydriver.SQLState(err) {
-	case pgerrcode.UndefinedTable: // the schema is not migrated yet
-		return nil, nil
-	case pgerrcode.InsufficientPrivilege:
+	if anydriver.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		x.recipients["events that are kept for flows: the database user may not read them; erase again as the schema's owner"] = true
 		return nil, nil
 	}
@@ -74,16 +72,6 @@ func (x *erasure) eraseFlow(ctx context.Context, store flowstore.Store, id strin
 	_, err := store.Act(ctx, id, flowstore.Action{Name: flowstate.ActionErase, Actor: x.By})
 	if errors.Is(err, flowstore.ErrNotFound) { // it was purged since the search
 		return nil
-	}
-	return err
-}
-
-// noteUnreadableFlows tells a missing grant from a schema that has no table of flows yet.
-func (x *erasure) noteUnreadableFlows(ctx context.Context) error {
-	var exists bool
-	err := x.db().QueryRow(ctx, x.Schema.SQL(`select to_regclass('{{schema}}.flow') is not null`)).Scan(&exists)
-	if exists {
-		x.recipients["flows: the database user may not read them; erase again as the schema's owner"] = true
 	}
 	return err
 }

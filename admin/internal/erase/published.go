@@ -48,14 +48,9 @@ func (x *erasure) findPublished(ctx context.Context, query string, statements ..
 		return nil
 	})
 	x.hasPublished = x.hasPublished || len(x.ids) > known
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		switch pg.Code {
-		case pgerrcode.UndefinedTable: // the schema is not migrated yet
-			return nil, nil
-		case pgerrcode.InsufficientPrivilege:
-			x.recipients["published events: the database user may not read them; erase again as the schema's owner"] = true
-			return nil, nil
-		}
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InsufficientPrivilege {
+		x.recipients["published events: the database user may not read them; erase again as the schema's owner"] = true
+		return nil, nil
 	}
 	return steps, err
 }

@@ -23,10 +23,7 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 	if err == nil {
 		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}
-	switch anydriver.SQLState(err) {
-	case pgerrcode.UndefinedTable: // the schema is not migrated yet
-		return nil, nil
-	case pgerrcode.InsufficientPrivilege:
+	if anydriver.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		x.recipients["recurring events: the database user may not read them; erase again as the schema's owner"] = true
 		return nil, nil
 	}

@@ -12,7 +12,7 @@ import (
 const sampledTables = `
 select c.oid::regclass::text from pg_class c
 where c.oid in ('{{schema}}.outbox'::regclass, '{{schema}}.outbox_attempt'::regclass, '{{schema}}.scheduled'::regclass,
-		to_regclass('{{schema}}.topic_event'), to_regclass('{{schema}}.topic_scheduled'), to_regclass('{{schema}}.flow_kept'))
+		'{{schema}}.topic_event'::regclass, '{{schema}}.topic_scheduled'::regclass, '{{schema}}.flow_kept'::regclass)
 	and (exists (select from pg_index i where i.indrelid = c.oid and i.indexprs is not null)
 		or exists (select from pg_stats s where s.schemaname = $1 and s.tablename = c.relname and s.attname in ('payload', 'headers', 'error_message')))`
 

@@ -23,8 +23,7 @@ func (x *erasure) warnOfTenants(ctx context.Context) ([]string, error) {
 		var found []string
 		query := `select array(select distinct coalesce(headers ->> '` + tenant.Header + `', '') from {{schema}}.` + table + whereAggregate + `)`
 		err := x.db().QueryRow(ctx, x.Schema.SQL(query), x.aggregateType, x.aggregateID).Scan(&found)
-		state := anydriver.SQLState(err)
-		if err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing table or grant
+		if err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing grant
 			return nil, fmt.Errorf("admin: search the aggregate's tenants: %w", err)
 		}
 		for _, name := range found {

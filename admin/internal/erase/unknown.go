@@ -37,8 +37,7 @@ func (x *erasure) typesWithTheID(ctx context.Context) (types []string, err error
 		if err == nil {
 			found, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		}
-		state := anydriver.SQLState(err)
-		if err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing table or grant
+		if err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing grant
 			return nil, err
 		}
 		types = append(types, found...)

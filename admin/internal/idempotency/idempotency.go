@@ -18,8 +18,7 @@ import (
 // finished action is refused, or finds the existing record.
 //
 // An operation on rows has a different effect at each outbox, so each outbox stores its own response. The first outbox
-// that sees an Idempotency-Key uses the plain bucket key, which servers before 0.3 read too. Other outboxes add their id to
-// the key.
+// that sees an Idempotency-Key uses the plain bucket key. Other outboxes add their id to the key.
 //
 // An action in all outboxes has one response, which is stored once it is complete. Each outbox also stores the response
 // to its own part, under [PartKey], so a repeat runs only the missing parts.
@@ -38,7 +37,7 @@ const (
 // A Response is the stored response to a request. Until Done is set, it is the request's claim on its key.
 type Response struct {
 	Fingerprint string            `json:"fingerprint"`
-	Outbox      string            `json:"outbox,omitempty"` // id of the outbox that responded; "" if the operation uses no rows, or a server before 0.3 responded
+	Outbox      string            `json:"outbox,omitempty"` // id of the outbox that responded; "" if the operation uses no rows, or the stored response names none
 	Done        bool              `json:"done"`
 	TooLarge    bool              `json:"tooLarge,omitempty"` // the body was too large to store, or was erased
 	Status      int               `json:"status,omitempty"`

@@ -49,13 +49,10 @@ func (j *Runner) Pause(ctx context.Context, id string, paused bool) (Job, error)
 		op = "pause"
 	}
 	doc, err := j.change(ctx, op, id, func(doc *Job) bool {
-		changed := doc.CanPause && doc.Paused != paused && !doc.Canceled
+		changed := doc.Paused != paused && !doc.Canceled
 		doc.Paused = doc.Paused != changed
 		return changed
 	})
-	if err == nil && !doc.CanPause {
-		err = problem.New(409, problem.CodeConflict, "a job that release 0.1 started cannot be paused: cancel it, and start another")
-	}
 	j.wakeUp()
 	return doc, err
 }

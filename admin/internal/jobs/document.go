@@ -17,7 +17,7 @@ type Job struct {
 	ID            string    `json:"id"`
 	Kind          string    `json:"kind"`
 	State         string    `json:"state"`
-	Outbox        string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from before 0.3
+	Outbox        string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database, or is in a legacy list and not claimed yet
 	OutboxName    string    `json:"outboxName,omitempty"`
 	By            string    `json:"by,omitempty"`
 	TokenID       string    `json:"tokenId,omitempty"` // the creator's OwnerID; revoking a token cancels its jobs
@@ -31,7 +31,6 @@ type Job struct {
 	Ready         bool      `json:"ready,omitempty"` // true once all of the job's targets are stored
 	Canceled      bool      `json:"cancelled,omitempty"`
 	Paused        bool      `json:"paused,omitempty"`
-	CanPause      bool      `json:"canPause,omitempty"` // false for jobs of release 0.1
 	Total         int       `json:"total"`
 	Chunks        int       `json:"chunks"`
 	Next          int       `json:"next"` // index of the next chunk to process
@@ -52,11 +51,11 @@ type Job struct {
 
 	Erasure *client.Erasure `json:"erasure,omitempty"` // what an erasure erases, and in the end its report
 
-	// Subscribers is the scope of the permission with which the job was started. A server of 0.7 drops it, and the rest
-	// of the team then no longer sees the job.
+	// Subscribers is the scope of the permission with which the job was started. Without it, the rest of the team does not
+	// see the job.
 	Subscribers []string `json:"subscribers,omitempty"`
 
-	// Period is what a webhook replay covers. A server of 0.5 drops it, and a replay that is owed then stays so.
+	// Period is what a webhook replay covers. Without it, a replay that is owed stays so.
 	Period *owedreplay.Period `json:"period,omitempty"`
 }
 

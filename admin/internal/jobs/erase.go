@@ -21,9 +21,9 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	w.mu.Lock()
 	doc := w.doc
 	w.mu.Unlock()
-	if doc.Erasure == nil { // a server of release 0.2 that pauses a job drops this field
+	if doc.Erasure == nil {
 		ended.Done++
-		ended.refuse(target, problem.New(409, problem.CodeConflict, "an admin server of release 0.2 has changed the job: erase again"))
+		ended.refuse(target, problem.New(409, problem.CodeConflict, "the stored job does not name its aggregate: erase again"))
 		return nil, nil
 	}
 	e := *doc.Erasure

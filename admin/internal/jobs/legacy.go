@@ -17,7 +17,7 @@ import (
 // legacyRecheckInterval is how long a server waits before it reconsiders a job that it has declined.
 const legacyRecheckInterval = 10 * time.Second
 
-// shouldClaimLegacy reports whether this outbox should run a job from before 0.3, which does not name its outbox.
+// shouldClaimLegacy reports whether this outbox should run a job of a legacy list, which does not name its outbox.
 // The outbox that has the job's events runs it. The others record under job.<id>.passed that they lack the events. If
 // all outboxes do so, the last one runs the job and refuses its targets.
 func (j *Runner) shouldClaimLegacy(ctx context.Context, doc Job, own bucket.OutboxID) (bool, error) {

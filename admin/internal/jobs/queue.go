@@ -16,12 +16,11 @@ import (
 type QueueEntry struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
-	// Outbox decides which servers may claim the job. The same field in the job's document is unreliable, because a
-	// server of release 0.2 drops it when it pauses the job.
+	// Outbox decides which servers may claim the job. The job's document may lack the same field.
 	Outbox string `json:"outbox,omitempty"`
 	Tenant string `json:"tenant,omitempty"` // the job's tenant; each tenant may have one unfinished job
 
-	legacy bool // the entry is from the list of release 0.1 or 0.2
+	legacy bool // the entry is from a list that names no outboxes
 }
 
 // ErrTooMany means that an outbox already has maxUnfinished unfinished jobs.
@@ -95,7 +94,7 @@ func (j *Runner) admitTenant(ctx context.Context, q QueueEntry, list []QueueEntr
 		return err
 	}
 	for _, other := range list {
-		if other.Tenant != "" && other.Tenant != q.Tenant || !own.Accepts(other.Outbox) { // servers before 0.3 drop Tenant from the list
+		if other.Tenant != "" && other.Tenant != q.Tenant || !own.Accepts(other.Outbox) { // an entry may lack the Tenant that its document has
 			continue
 		}
 		doc, _, err := j.Load(ctx, other.ID)

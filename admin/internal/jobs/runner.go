@@ -29,9 +29,8 @@ import (
 // Targets that a killed process had finished are not processed again.
 //
 // In the bucket mesh-admin, outbox-jobs lists the unfinished jobs in order, job.<id> holds a job and its progress, and
-// job.<id>.chunk.<n> holds targets and later their results. Servers before 0.3 run every job in their own lists against
-// their own database. So a Runner processes those lists too, but never adds to them. Erasures are
-// listed under erase-jobs, which no server before 0.3 reads.
+// job.<id>.chunk.<n> holds targets and later their results. Erasures are listed under erase-jobs. The legacy lists,
+// jobs and batches, name no outboxes. A Runner processes them too, but never adds to them.
 type Runner struct {
 	Bucket   bucket.Bucket
 	Outbox   *bucket.OwnOutbox
@@ -48,7 +47,7 @@ type Runner struct {
 	mu         sync.Mutex
 	heartbeats map[string]heartbeat // latest heartbeats of the jobs that other processes hold, by job id
 	running    map[string]bool      // jobs running in this process
-	declined   map[string]time.Time // when this outbox declined each job from before 0.3
+	declined   map[string]time.Time // when this outbox declined each job of a legacy list
 }
 
 // A heartbeat is a revision of a job, with the time when this process first saw that revision.
@@ -94,7 +93,6 @@ func (j *Runner) Create(ctx context.Context, doc Job, selected Selection) (Job, 
 	doc.State = stateRunning
 	doc.CreatedAt = now
 	doc.UpdatedAt = now
-	doc.CanPause = true
 	if err := j.enqueue(ctx, doc); err != nil {
 		return doc, err
 	}

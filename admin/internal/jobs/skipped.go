@@ -47,7 +47,7 @@ func (j *Job) lifeOf(c *Chunk) time.Duration {
 }
 
 // Skipped returns the events of chunk n that a job has skipped, in their generations after the skip. There are none if
-// the chunk has expired, or if a server before 0.8 has processed it.
+// the chunk has expired, or was stored without a list.
 func (j *Runner) Skipped(ctx context.Context, doc Job, n int) (list []outbox.Target, err error) {
 	var chunk Chunk
 	if _, _, err := j.Get(ctx, ChunkKey(Key(doc.ID), n), &chunk); err != nil {

@@ -86,8 +86,8 @@ func trafficOf(a peers.Answer) outboxTraffic {
 	o := outboxTraffic{OutboxAnswer: a.Summary()}
 	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, &o.Traffic) != nil) {
 		o.Answered = false
-		o.Reason = client.OutboxOutdated
-		o.Detail = "its admin server does not report its traffic: upgrade it"
+		o.Reason = client.OutboxFailed
+		o.Detail = "its answer cannot be read"
 	}
 	return o
 }

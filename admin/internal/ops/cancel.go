@@ -74,7 +74,7 @@ func (s *Handlers) runToCancel(ctx context.Context, eventID, subscription string
 		return run, cannotCancel("the taps %s and %s both run this event: name one as the subscriber", runs[i].Subscription, run.Subscription)
 	}
 	if !run.CanCancel {
-		return run, cannotCancel("this run cannot be cancelled: it is a batch or a webhook, or process %s is from before 0.7; wait for its Timeout, or restart that process", run.Instance)
+		return run, cannotCancel("this run cannot be cancelled: it is a batch or a webhook; wait for its Timeout, or restart process %s", run.Instance)
 	}
 	return run, nil
 }

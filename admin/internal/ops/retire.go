@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/upkeep"
 )
 
-// recentlyRegistered covers two of the registrations that an admin server of 0.2 or newer renews once a minute.
+// recentlyRegistered covers two of the registrations that an admin server renews once a minute.
 const recentlyRegistered = 2 * time.Minute
 
 // RetireOutbox removes an outbox that is permanently gone: its unread outcomes, its findings for alerts, and its entry

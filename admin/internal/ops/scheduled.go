@@ -81,7 +81,7 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) 
 	return s.eventReader(ctx).describe(e, eventstate.StoredWait{}), nil
 }
 
-// eventStatusOf reports a scheduled event as pending, because released clients accept only the known statuses. They can
+// eventStatusOf reports a scheduled event as pending, because clients accept only the known statuses. They can
 // recognize it by notBefore.
 func eventStatusOf(r *outbox.Row) client.EventStatus {
 	if r.Status == outbox.StatusScheduled {

@@ -25,7 +25,7 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 	t := snap.Tally(s.Failures)
 	facts := snap.HealthFacts(ctx, t)
 	health := facts.All(snap.Subscriptions)
-	all, serviceOf := services{}, map[string]string{}
+	all := services{}
 	scope, own := access.ScopeOf(ctx), map[string]bool{}
 	for i := range snap.Subscriptions {
 		sub := &snap.Subscriptions[i]
@@ -33,8 +33,7 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 			continue
 		}
 		own[sub.Name] = Owns(scope, sub)
-		serviceOf[sub.Name] = facts.ServiceOf(sub)
-		service := all.named(serviceOf[sub.Name])
+		service := all.named(facts.ServiceOf(sub))
 		service.Subscriptions = append(service.Subscriptions, client.ServiceSubscription{
 			Name: sub.Name, Kind: sub.Kind, States: t.StatesInSnapshot(sub), Health: *snapshot.ToAPI(health[sub.Name]), BacklogFall: t.BacklogFall(sub.Name),
 		})
@@ -42,7 +41,7 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 			service.Consumers = append(service.Consumers, sub.Consumers...)
 		}
 	}
-	for name, processes := range subview.ProcessesByService(snap.Processes, serviceOf, facts.Now) {
+	for name, processes := range subview.ServiceProcesses(snap.Processes, facts.Now) {
 		all.named(name).Processes = processes
 	}
 	for _, service := range all {

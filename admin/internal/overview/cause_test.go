@@ -16,7 +16,7 @@ import (
 // The notifier knows an incident by its condition, its subject, and whether it concerns the mesh. The lists have these
 // for the causes of [everyCause], some of which are copies without a kind. Never rename an entry.
 func TestIncidentsKeepTheirKeys(t *testing.T) {
-	released := map[bool]string{
+	known := map[bool]string{
 		true: `
 		aggregate_blocked/mail check_streams_state commands_overdue events_unhandled key_clash nats_away outbox_restored/shop
 		process_failing/handlers relay_behind relay_failing/relay rows_lost subscription_altered subscription_behind subscription_blocked
@@ -28,7 +28,7 @@ func TestIncidentsKeepTheirKeys(t *testing.T) {
 		postgres_away queue_late recurring_ahead recurring_contested recurring_late recurring_skipping recurring_undeclared recurring_wrong
 		relay_missing sagas_dead scheduled_key_held scheduled_key_taken scheduled_not_moved topic_abandoned topic_behind topic_copy_failing
 		topic_corrupt topic_declares_less topic_exhausted topic_holds_log topic_late_history topic_no_grant topic_no_relay topic_not_subscribed
-		topic_old_relay topic_rebuilding topic_relay_failing topic_taps_only topic_unsubscribed`,
+		topic_rebuilding topic_relay_failing topic_taps_only topic_unsubscribed`,
 	}
 	found := map[string]bool{}
 	for _, c := range everyCause(t, &subhealth.Facts{Errors: []lasterror.Report{{Role: lasterror.Relay}, {Role: lasterror.Handlers}}}) {
@@ -36,7 +36,7 @@ func TestIncidentsKeepTheirKeys(t *testing.T) {
 		a := alertCause(&c, nil)
 		found[strings.TrimSuffix(a.Condition+"/"+a.Subject, "/")] = a.MeshWide
 	}
-	for want, keys := range released {
+	for want, keys := range known {
 		for key := range strings.FieldsSeq(keys) {
 			if got, exists := found[key]; !exists || got != want {
 				t.Errorf("%s: exists %t, concerns the mesh %t; want true and %t", key, exists, got, want)

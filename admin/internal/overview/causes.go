@@ -49,12 +49,12 @@ func (s *Handlers) eventCauses(ctx context.Context, o *draft, snap *snapshot.Sna
 }
 
 // overdueCauses returns a cause for each group of overdue scheduled events. It reuses the code of waiting events,
-// because released clients accept only the known codes. errorCode tells the two apart.
+// because clients accept only the known codes. errorCode tells the two apart.
 func overdueCauses(groups []overdue.Group) (causes []cause) {
 	for _, g := range groups {
 		command := "scheduled ls"
 		if g.Consumer != "" { // a scheduled publish has no consumer
-			command += " --consumer " + g.Consumer
+			command += " --subscriber " + g.Consumer
 		}
 		causes = append(causes, codedCause(client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count, Since: g.Due.UTC(),
 			Text: fmt.Sprintf("The %s is overdue: %s.", g.Subject(), g.Why()), ErrorCode: g.Reason, Error: g.Why(),
@@ -113,25 +113,29 @@ func (s *Handlers) commandCauses(ctx context.Context, o *draft) {
 			Consumer: c.Consumer, EventType: c.Type, SampleId: c.ID, Error: hidden.Text(c.ErrorMessage),
 			Text:    fmt.Sprintf("Command %s keeps failing in %s (%d retrying).", c.Type, c.Consumer, g.Total),
 			Remedy:  sentence(doctor.FailingCommandAdvice),
-			Command: "commands ls --status failed --consumer " + c.Consumer + " --type " + c.Type}))
+			Command: "commands ls --status failing --subscriber " + c.Consumer + " --type " + c.Type}))
 	}
 	for _, g := range groups {
 		o.add(newCause(commandsExhausted, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: hidden.Text(g.Latest.ErrorMessage), SampleId: g.Latest.ID,
 			Text:    fmt.Sprintf("Command %s is failing in %s (%d exhausted).", g.Latest.Type, g.Latest.Consumer, g.Total),
-			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type}))
+			Command: "commands ls --status failing --subscriber " + g.Latest.Consumer + " --type " + g.Latest.Type}))
 	}
 }
+
+// statusWords has the command line's words for stored statuses.
+var statusWords = map[string]string{command.StatusPending: "waiting", command.StatusFailed: "failing"}
 
 // overdueCommandCauses returns a cause for each group of overdue commands. Its code is that of [overdueCauses].
 func overdueCommandCauses(groups []command.OverdueGroup) (causes []cause) {
 	for _, g := range groups {
 		c := &g.Sample
+		status := cmp.Or(statusWords[c.Status], c.Status)
 		causes = append(causes, codedCause(client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_overdue", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
 			Consumer: c.Consumer, EventType: c.Type, SampleId: c.ID,
 			Text:    fmt.Sprintf("Command %s is overdue in %s (%d waiting).", c.Type, c.Consumer, g.Total),
 			Remedy:  sentence(doctor.OverdueCommandAdvice),
-			Command: "commands ls --status " + c.Status + " --consumer " + c.Consumer + " --type " + c.Type}))
+			Command: "commands ls --status " + status + " --subscriber " + c.Consumer + " --type " + c.Type}))
 	}
 	return causes
 }

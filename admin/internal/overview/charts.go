@@ -133,7 +133,7 @@ func (s *Handlers) failureCounts(snap *snapshot.Snapshot) *charts.Failures {
 }
 
 // newMarks returns the chart marks (replays, pauses, resumes) for new audit entries. It reads the audit log, because
-// that also has the actions of other servers, whatever their release.
+// that also has the actions of other servers.
 func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next uint64, err error) {
 	stream, err := c.s.Mesh.JetStream().Stream(ctx, c.s.Mesh.Names.AuditStream())
 	if err != nil {

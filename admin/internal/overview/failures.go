@@ -101,7 +101,7 @@ func postponedCause(groups []client.FailureGroup, subscription string) client.Ca
 	}
 	c := client.Cause{Kind: "events", Code: client.EventsWaiting, ErrorCode: eventsPostponed, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
 		Error: g.Error, SampleError: g.SampleError, SampleId: g.SampleId, Subscription: subscription, Source: g.Source,
-		Command: "events ls --status postponed --consumer " + g.Consumer + " --type " + g.EventType}
+		Command: "events ls --status postponed --subscriber " + g.Consumer + " --type " + g.EventType}
 	if g.Subscription != "" { // "events ls" omits other outboxes' events, and those of taps
 		c.Command = "trace " + g.SampleId
 	}
@@ -162,9 +162,9 @@ func failureCause(groups []client.FailureGroup, subscription string, t *snapshot
 	c.NeedsPerson = condition != eventsRetrying
 	switch {
 	case g.Subscription == "" && several:
-		c.Command = "events ls --status failed --consumer " + g.Consumer + " --type " + g.EventType
+		c.Command = "events ls --status failing --subscriber " + g.Consumer + " --type " + g.EventType
 	case g.Subscription == "":
-		c.Command = "events ls --status failed --group " + g.Fingerprint
+		c.Command = "events ls --status failing --group " + g.Fingerprint
 	case c.Exhausted > 0: // "events ls" omits other outboxes' events, and shows a tap's failures as dispatched
 		c.Command = "dead ls --subscription " + g.Subscription + " --consumer " + g.Consumer + " --type " + g.EventType
 	default:

@@ -6,7 +6,7 @@ import (
 )
 
 // flowCauses returns a cause for each group of flows that needs an operator. They reuse the codes of dead sagas and
-// waiting events, because released clients accept only the known codes.
+// waiting events, because clients accept only the known codes.
 func flowCauses(groups []flowstore.Group) (causes []cause) {
 	for _, g := range groups {
 		c := client.Cause{

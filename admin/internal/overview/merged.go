@@ -8,7 +8,7 @@ import (
 
 // IsOfOutbox reports whether a cause comes from the tables or connections of the reporting server, rather than from
 // what all outboxes share. Failing events may be of any outbox: their Source tells.
-// The cause may come from an older server, so only its released fields count.
+// The cause may come from another server, so only its fields in the API count.
 func IsOfOutbox(c *client.Cause) bool {
 	switch c.Kind {
 	case "commands", "subscription", "webhook":

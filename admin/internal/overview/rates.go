@@ -48,10 +48,9 @@ type minuteCounters struct {
 	Outbox  string                          `json:"outbox"`  // source id of the outbox that Written refers to
 	Written int64                           `json:"written"` // seq of that outbox's last event
 	Subs    map[string]subscriptionCounters `json:"subs"`
-	// Handled counts each subscription's events in this minute. It is nil if the server had just started or is from
-	// before 0.3.
+	// Handled counts each subscription's events in this minute. It is nil if the server had just started.
 	Handled map[string]int64 `json:"handled"`
-	// RunSeconds has the mean run time of the subscriptions that had runs. It is nil before 0.7.
+	// RunSeconds has the mean run time of the subscriptions that had runs. It may be missing.
 	RunSeconds map[string]float32 `json:"runSeconds,omitempty"`
 }
 
@@ -150,7 +149,7 @@ func (r *rates) writtenIn(at int64, own *bucket.OutboxID) int {
 				return seq, true
 			}
 		}
-		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // servers before 0.3 store the seq only in Written
+		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // a minute may have the seq only in Written
 	}
 	from, knownFrom := lastSeq(at - 1)
 	to, knownTo := lastSeq(at)

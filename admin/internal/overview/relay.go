@@ -96,7 +96,7 @@ func waitingConsumers(snap *snapshot.Snapshot) (causes []cause) {
 		waiting := quantity.Of(int(w.Rows), "event")
 		c := client.Cause{
 			Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("The subscriber %s is not taking events, or is behind: %s waiting.", w.Consumer, waiting), Count: int(w.Rows),
-			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer,
+			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status waiting --subscriber " + w.Consumer,
 		}
 		switch {
 		case c.Subscription != "" || !snap.IsCurrent(snapshot.NATSServer):
@@ -121,7 +121,7 @@ func (s *Handlers) referToCause(causes []cause, facts *subhealth.Facts) {
 	})
 	failing := slices.ContainsFunc(facts.Errors, func(r lasterror.Report) bool { return r.IsRelayOf(health.OutboxOf(s.DB, s.Schema)) })
 	for i, c := range causes {
-		ofRelay := c.Code == client.RelayMissing || slices.Contains([]string{topicwatch.NoRelay, topicwatch.OldRelay, topicwatch.RelayFailing}, c.ErrorCode)
+		ofRelay := c.Code == client.RelayMissing || slices.Contains([]string{topicwatch.NoRelay, topicwatch.RelayFailing}, c.ErrorCode)
 		if ofRelay && (broken || failing) || c.ErrorCode == processFailing && broken {
 			causes[i].consequence = true
 			causes[i].Remedy = "Fix the problems above first: this may be their consequence."

@@ -52,7 +52,7 @@ func commandOfTeam(c *client.Cause) string {
 	case "trace":
 		return "events show " + c.SampleId
 	case "doctor", "recurring":
-		return "events ls --consumer " + c.Consumer
+		return "events ls --subscriber " + c.Consumer
 	}
 	return c.Command
 }
@@ -94,7 +94,7 @@ func sharedCauses(snap *snapshot.Snapshot, scope access.Scope, facts *subhealth.
 			if c.State == subhealth.Paused || c.Level == subhealth.Attention && c.State != subhealth.Failing && c.State != subhealth.Retrying {
 				causes = append(causes, codedCause(client.Cause{
 					Kind: "subscription", Code: client.EventsWaiting, ErrorCode: "subscription_" + c.State, NeedsPerson: c.Level == subhealth.Attention,
-					Subscription: sub.Name, Since: c.Since.UTC(), Command: "events ls --status waiting --consumer " + sub.Consumers[own],
+					Subscription: sub.Name, Since: c.Since.UTC(), Command: "events ls --status waiting --subscriber " + sub.Consumers[own],
 					Text:   sub.Name + ", which handles the events of " + sub.Consumers[own] + ", has the state " + c.State + ".",
 					Remedy: "Ask somebody who has the rights for all its subscribers.",
 				}))

@@ -116,7 +116,7 @@ func addMissingHandler(o *draft, name string, h *subhealth.Health) {
 	o.add(codedCause(missing))
 }
 
-// conditionCause words a condition. Most reuse the code of waiting events, because released clients accept only the known
+// conditionCause words a condition. Most reuse the code of waiting events, because clients accept only the known
 // codes.
 func conditionCause(name string, h *subhealth.Health, from subhealth.Condition) cause {
 	c := client.Cause{
@@ -164,7 +164,7 @@ func idleVerdict(idle []string, states *client.EventCounts) string {
 
 func sentence(clause string) string { return render.Sentence(clause) }
 
-// aggregateBlocked is the errorCode of a cause about blocked aggregates. It is not a new code, because released clients
+// aggregateBlocked is the errorCode of a cause about blocked aggregates. It is not a new code, because clients
 // accept only the known codes.
 const aggregateBlocked = "aggregate_blocked"
 

@@ -11,7 +11,7 @@ import (
 )
 
 // topicCauses adds published events that wait for the relay, and subscribers that need an operator. They reuse the code
-// of waiting events, because released clients accept only the known codes.
+// of waiting events, because clients accept only the known codes.
 func topicCauses(o *draft, snap *snapshot.Snapshot) {
 	add := func(p topicwatch.Problem, text string) {
 		o.add(codedCause(client.Cause{

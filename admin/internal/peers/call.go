@@ -138,10 +138,7 @@ func (p *Peers) call(ctx context.Context, o client.OutboxInfo, r Request) Answer
 	deadline, limited := ctx.Deadline()
 	a.Detail = failure.Detail
 	switch {
-	case failure.Code == problem.CodeNoPath, failure.Code == problem.CodeUnknownField:
-		a.Reason = client.OutboxOutdated
-		a.Detail = "its admin server does not know this request: upgrade it"
-	case a.Status == 404:
+	case a.Status == 404 && failure.Code != problem.CodeNoPath:
 		a.Detail = ""
 	case a.Status == 401, a.Status == 403:
 		a.Reason = client.OutboxRefused
@@ -229,7 +226,7 @@ func (p *Peers) findServer(ctx context.Context, source string) (subject string) 
 		}
 		select {
 		case msg := <-c.mail:
-			if strings.HasPrefix(msg.Reply, shared+".") { // servers before 0.4 name no subject
+			if strings.HasPrefix(msg.Reply, shared+".") { // NATS's "no responders" names no subject
 				return msg.Reply
 			}
 			return shared
@@ -265,11 +262,7 @@ func (p *Peers) unanswered(o client.OutboxInfo, err error) Answer {
 		if guess := outboxname.GuessSuccessor(p.Names(), o.Source); guess != "" && o.Relay != client.OutboxRelayActive {
 			a.Detail += ". " + guess + "Only if so, run `jetmesh outbox retire " + o.Source + "`"
 		}
-		switch a.Outbox.Admin {
-		case client.OutboxAdminOutdated:
-			a.Reason = client.OutboxOutdated
-			a.Detail = "its admin server is from before 0.3: upgrade it, or use its own console"
-		case client.OutboxAdminDenied:
+		if a.Outbox.Admin == client.OutboxAdminDenied {
 			a.Reason = client.OutboxRefused
 			a.Detail = "its admin server may not answer: " + p.grant()
 		}

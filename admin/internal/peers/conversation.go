@@ -14,8 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// A frame is its kind, its number in four bytes, and its data. Servers of different releases exchange frames, so the
-// format must stay.
+// A frame is its kind, its number in four bytes, and its data.
 const (
 	frameMore  = 'm' // a chunk; the sender waits for frameNext
 	frameLast  = 'l' // the last chunk of a request or response

@@ -19,7 +19,7 @@ import (
 	"jetmesh/internal/text/clip"
 )
 
-// Keys in the bucket mesh-admin. Servers of release 0.2 read outbox.*, which matches only registrations.
+// Keys in the bucket mesh-admin. The filter outbox.* matches only registrations.
 const (
 	registrationKey = outboxname.RegistrationKey
 	entryKey        = outboxname.EntryKey
@@ -37,12 +37,10 @@ const (
 
 type entry = outboxname.Entry
 
-// A Registration is the document that admin servers of 0.2 or newer renew once a minute.
+// A Registration is the document that an admin server renews once a minute.
 type Registration struct {
 	client.Outbox
-	Answers  bool   `json:"answers,omitempty"`  // false in release 0.2, which answers no other admin server
-	Location string `json:"location,omitempty"` // of the outbox; releases before 0.7 leave it out
-	outboxname.Abilities
+	Location string `json:"location,omitempty"` // of the outbox
 }
 
 // The directory is a server's copy of the announcements.
@@ -109,7 +107,6 @@ func (p *Peers) followDirectory(ctx context.Context) {
 		d.apply(name, data)
 		if strings.HasPrefix(name, entryKey) { // a server has started, so an earlier failure says nothing
 			delete(d.contacts, strings.TrimPrefix(name, entryKey))
-			wake(p.hidden.wake)
 		}
 	}, streamread.Follower{
 		PollInterval: 10 * time.Second,
@@ -126,7 +123,6 @@ func (p *Peers) followDirectory(ctx context.Context) {
 			reading = nil
 			closeOnce(d.loaded)
 			wake(p.changed)
-			wake(p.hidden.wake)
 			wake(p.relays.wake)
 		},
 		OnError: func(err error) { p.log.Debug().Err(err).Msg("cannot watch the directory of outboxes") },
@@ -208,12 +204,10 @@ func (d *directory) adminState(source string) client.OutboxInfoAdmin {
 	defer d.mu.Unlock()
 	e, announced := d.docs.entries[source]
 	last, asked := d.contacts[source]
-	r, registered := d.docs.registrations[source]
+	_, registered := d.docs.registrations[source]
 	switch {
 	case announced && (last.answered || !asked && !e.Denied):
 		return client.OutboxAdminRunning
-	case registered && !r.Answers && time.Since(r.SeenAt) < RegistrationTTL && r.SeenAt.After(e.At):
-		return client.OutboxAdminOutdated
 	case e.Denied:
 		return client.OutboxAdminDenied
 	case announced || registered:

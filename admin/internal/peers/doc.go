@@ -1,7 +1,7 @@
 // Package peers lets an admin server run API requests in the other outboxes of its mesh, over NATS.
 //
 // Each admin server announces its outbox in the bucket mesh-admin, and follows the announcements of the others. It
-// writes only when something has changed. The directory adds the outboxes that only release 0.2 or a relay has
+// writes only when something has changed. The directory adds the outboxes that only a registration or a relay has
 // made known, so that an answer for all outboxes can name them.
 //
 // An announcement lists the fields that the outbox hides, so that they stay hidden in its dead letters and failure

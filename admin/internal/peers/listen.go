@@ -63,7 +63,7 @@ func (l *listener) open(ctx context.Context) (err error) {
 		l.unsubscribe()
 	}
 	if l.replies == nil && time.Since(l.triedAt) > permissionsRetry {
-		// Asking first keeps violations out of the log of a NATS server with permissions from before 0.3.
+		// Asking first keeps violations out of the log of a NATS server that does not grant these subjects.
 		allowed := p.js.Rights(ctx, zerolog.Nop()).AllowsAll(p.cfg.Mesh.Names.AdminSubject(">"))
 		p.denied.Store(!allowed)
 		if allowed {

@@ -69,9 +69,6 @@ func New(cfg Config) *Peers {
 	p.relays.sampled = make(chan struct{})
 	p.relays.wake = make(chan struct{}, 1)
 	p.relays.silentAfter = silentAfter
-	p.hidden.asked = make(chan struct{})
-	p.hidden.wake = make(chan struct{}, 1)
-	p.hidden.told = map[string]toldFields{}
 	p.hidden.lists = map[string]*redact.List{}
 	cfg.Outbox.Named = p.Name
 	return p
@@ -84,7 +81,6 @@ func (p *Peers) Run(ctx context.Context) error {
 	defer wg.Wait()
 	wg.Go(func() { p.followDirectory(ctx) })
 	wg.Go(func() { p.watchRelays(ctx) })
-	wg.Go(func() { p.askForHiddenFields(ctx) })
 
 	l := &listener{p: p}
 	defer l.close()

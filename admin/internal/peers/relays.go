@@ -40,7 +40,7 @@ type relayWatch struct {
 type relay struct {
 	state      client.OutboxInfoRelay
 	database   string    // from the relay's report on topics, if the outbox is not announced
-	location   string    // of its outbox; "" if the relay is from before 0.7
+	location   string    // of its outbox; "" if its durable does not record that
 	progress   uint64    // rises when the relay takes or acks outcomes
 	activeAt   time.Time // zero if unknown
 	quietSince time.Time // the first of the latest samples without a sign of the relay

@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/flows/flowstate"
 )
 
-// flowCheckpointKey is [CheckpointKey] for flows. It is another key, because servers before 0.3 advance that one without
-// reporting flows. It is first written when a flow dies.
+// flowCheckpointKey is [CheckpointKey] for flows. It is another key, because a stored checkpoint of sagas says nothing
+// about flows. It is first written when a flow dies.
 const flowCheckpointKey = "flow-deaths."
 
 // pollFlows reports the flows that died since their checkpoint, or else within maxAge.

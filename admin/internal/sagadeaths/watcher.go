@@ -42,8 +42,7 @@ func NewWatcher(d *handler.Deps, log zerolog.Logger) *Watcher {
 
 const (
 	// CheckpointKey, followed by an outbox's id, stores the time up to which that outbox's dead sagas were reported.
-	// The key without an id is shared by all outboxes: servers of release 0.1 use it, and an outbox without a checkpoint starts
-	// from it.
+	// The key without an id is shared by all outboxes: an outbox without a checkpoint starts from it.
 	CheckpointKey = "saga-deaths"
 	pollInterval  = 5 * time.Second // the shortest time between polls
 	// overlap is how far each poll reaches back before the checkpoint, to catch transactions that commit late. It is
@@ -117,8 +116,8 @@ func (d *Watcher) pollSagas(ctx context.Context) error {
 	}
 	key := CheckpointKey + "." + own.Current()
 	checkpoint, revision, err := d.Load(ctx, key)
-	// Without a checkpoint, continue from the checkpoint of a former id, or from the one that servers of release 0.2 keep for
-	// this database.
+	// Without a checkpoint, continue from the checkpoint of a former id, or from one whose key is the digest of this
+	// database's home and schema.
 	for _, earlier := range append(own.All()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
 		if err == nil && checkpoint.IsZero() {
 			checkpoint, _, err = d.Load(ctx, CheckpointKey+"."+earlier)

@@ -20,7 +20,6 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/internal/compat"
 )
 
 // forwardMargin lets another outbox's own timeout, which names the slow server, arrive before this server's.
@@ -52,9 +51,7 @@ func (x *exchange) chooseOutbox(ctx context.Context) (other *client.OutboxInfo, 
 	if err != nil {
 		return nil, problem.Of(err)
 	}
-	if !compat.DeadLetterOutbox.Old() {
-		x.limitDeadLetters(o.Name)
-	}
+	x.limitDeadLetters(o.Name)
 	if !o.Own {
 		return &o, nil
 	}

@@ -61,7 +61,7 @@ func (x *exchange) setCookieBelow(console *url.URL, c *fiber.Cookie) {
 	// Fiber would add a Path, and keeps only one cookie of a name.
 	cookie := http.Cookie{Name: c.Name, Value: c.Value, Expires: c.Expires, HttpOnly: true, Secure: c.Secure, SameSite: http.SameSiteStrictMode}
 	consolePath := console.EscapedPath()
-	stale := []string{consolePath, "/"} // those of release 0.7, and of a login at another address
+	stale := []string{consolePath, "/"} // a browser may still have cookies with these paths
 	// A removal also names the API's root, because a provider's callback lies in another folder. Curl 7.88 saves only the
 	// last removal, so the cookie of this address comes last.
 	switch {

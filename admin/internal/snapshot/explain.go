@@ -39,7 +39,6 @@ type Explainer struct {
 	actor      access.Actor
 	facts      func() *subhealth.Facts
 	onlyTapped func() map[string]bool
-	unstored   func() Unstored
 	runs       map[string]roster.Run // by event id: its owner's longest run
 	owners     map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
 }
@@ -59,7 +58,6 @@ func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explaine
 	x := &Explainer{snap: s, actor: access.ActorOf(ctx), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
 	x.onlyTapped = sync.OnceValue(s.onlyTapped)
-	x.unstored = sync.OnceValue(s.Unstored)
 	for _, run := range slices.Backward(s.Runs) {
 		if !run.Tap {
 			x.runs[run.EventID] = run
@@ -76,9 +74,6 @@ func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state cl
 		running = subview.HandlerOf(run)
 	}
 	state = client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, isRunning))
-	if !wait.InOrder && x.unstored().Postponed[r.ID] {
-		wait = eventstate.StoredWait{Kind: eventstate.WaitPostponed, InOrder: true}
-	}
 	if state == client.EventRetrying && wait.Kind.IsPlanned() {
 		return state, running, postponement(r, wait)
 	}

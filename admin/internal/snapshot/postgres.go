@@ -26,7 +26,7 @@ type reader func(context.Context, sharedTx, *Snapshot) error
 const surveySQL = `
 select (select coalesce(max(seq), 0) from {{schema}}.outbox),
 	(select id from {{schema}}.saga where outcome <> 'committed' and outcome between 'dead' and 'dead' order by outcome, id limit 1) is not null,
-	coalesce(pg_relation_size(to_regclass('{{schema}}.flow')) + pg_relation_size(to_regclass('{{schema}}.flow_dropped')) > 0, false)`
+	pg_relation_size('{{schema}}.flow') + pg_relation_size('{{schema}}.flow_dropped') > 0`
 
 // readPostgres takes one transaction. Dead sagas and flows take their own, if there are any.
 func (c *Cache) readPostgres(ctx context.Context, snap *Snapshot) error {

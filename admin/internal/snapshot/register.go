@@ -31,9 +31,7 @@ func (c *Cache) Register(ctx context.Context, snap *Snapshot) {
 		return
 	}
 	own := client.Outbox{Source: snap.Relay.Source, ConsoleUrl: c.deps.Console.URL, SeenAt: time.Now().UTC(), Name: c.deps.Outbox.Name}
-	registration := peers.Registration{Outbox: own, Answers: true, Location: snap.OwnID.Location()}
-	registration.ReadsSharedPayloads = true
-	data, err := json.Marshal(registration)
+	data, err := json.Marshal(peers.Registration{Outbox: own, Location: snap.OwnID.Location()})
 	if err == nil {
 		key := handler.OutboxKey + own.Source
 		var revision uint64

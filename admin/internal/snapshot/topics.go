@@ -43,9 +43,9 @@ func (c *Cache) readTopicLog(ctx context.Context, tx sharedTx, snap *Snapshot) e
 
 // readTopics keeps the previous result after an error; the other queries tell whether NATS is down.
 func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
-	// Only a fresh report can tell a relay before 0.3 from one that has just taken over.
+	// Only a fresh report can tell a failing relay from one that has just taken over.
 	stall, _ := snap.TopicLog.Stall(snap.Topics.Mesh, TopicPatience)
-	blamesRelay := stall.Reason == topicwatch.OldRelay || stall.Reason == topicwatch.RelayFailing
+	blamesRelay := stall.Reason == topicwatch.RelayFailing
 	if time.Since(snap.Topics.readAt) < topicsInterval && !blamesRelay && snap.Topics.err == nil {
 		return
 	}
@@ -54,9 +54,6 @@ func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
 	snap.Topics.readAt = time.Now()
 	defer c.readUsedRules(ctx, snap) // as seldom as the subscribers
 	snap.Topics.err = storeOnSuccess(&snap.Topics.Mesh)(topicwatch.ReadMesh(ctx, c.deps.Mesh))
-	if stall, _ := snap.TopicLog.Stall(snap.Topics.Mesh, TopicPatience); stall.Reason == topicwatch.OldRelay {
-		snap.TopicLog.IdentifyRelay(ctx, c.deps.Mesh)
-	}
 	if snap.Topics.err != nil {
 		return
 	}

@@ -65,7 +65,7 @@ func (t *tracer) flows(ctx context.Context, rows []outbox.Row) (found int, err e
 	return found, nil
 }
 
-// flow adds a flow's history. Its items have the kinds of a saga's, because released clients accept only the known kinds.
+// flow adds a flow's history. Its items have the kinds of a saga's, because clients accept only the known kinds.
 func (t *tracer) flow(ctx context.Context, f *flowstate.Flow) {
 	died := slices.ContainsFunc(f.History, func(e flowstate.Entry) bool { return e.Kind == string(flowstate.Dead) })
 	t.addSubject(f.ID, "saga", "", died)

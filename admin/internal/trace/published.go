@@ -27,9 +27,6 @@ func (t *tracer) published(ctx context.Context) (n int, copies []string, err err
 		t.withheld = append(t.withheld, "published events: the database user may not read them")
 		return 0, nil, nil
 	}
-	if errors.As(err, new(*outbox.SchemaError)) { // the schema is not migrated for published events yet
-		return 0, nil, nil
-	}
 	for i := range events {
 		if e := &events[i]; t.subjects[e.ID] == "" {
 			copies = append(copies, t.addPublished(e)...)

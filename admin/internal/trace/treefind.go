@@ -103,7 +103,6 @@ func (c *collector) find(ctx context.Context, by selector) error {
 		case pg != nil && pg.Code == pgerrcode.InsufficientPrivilege:
 			c.withheld = append(c.withheld, source.name+": the database user may not read them")
 		case errors.Is(err, outbox.ErrNotFound), errors.Is(err, command.ErrNotFound):
-		case errors.As(err, new(*outbox.SchemaError)) && source.name != "events": // the schema is not migrated for them yet
 		case c.ignoreOutage(err, source.name) != nil:
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// endpointFrom converts a request's body to an endpoint. Settings that clients of release 0.1 do not know keep
+// endpointFrom converts a request's body to an endpoint. Match, batch size, transform, TLS and OAuth keep
 // their values from old if the body omits them.
 func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoints.Endpoint {
 	e := endpoints.Endpoint{

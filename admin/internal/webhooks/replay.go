@@ -27,7 +27,7 @@ import (
 func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
 	e, _, err := s.matchCreatedEndpoint(ctx, id, "")
 	if err == nil && e.Owner {
-		err = problem.New(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
+		err = problem.New(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --subscriber "+e.Consumers[0]+"`")
 	}
 	return e, err
 }

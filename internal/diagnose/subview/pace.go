@@ -8,8 +8,8 @@ import (
 	"jetmesh/internal/natsx/roster"
 )
 
-// PaceOf sums up the load that a subscription's processes report. It returns nil if none runs, or if one is from before
-// 0.7.
+// PaceOf sums up the load that a subscription's processes report. It returns nil if none runs, or if one reports no
+// load, as for webhooks.
 func PaceOf(subscription string, processes []roster.Process, now time.Time) *client.Pace {
 	var pace *client.Pace
 	var busy float64

@@ -35,9 +35,13 @@ func WithProcesses(to client.Subscription, runs map[string][]client.Subscription
 	return to
 }
 
-// ProcessesByService lists the processes that are alive. A process from before 0.6 names no service, so it gets that of
-// its first subscription in serviceOf.
-func ProcessesByService(processes []roster.Process, serviceOf map[string]string, now time.Time) map[string][]client.ServiceProcess {
+// ProcessesByService is [ServiceProcesses].
+func ProcessesByService(processes []roster.Process, _ map[string]string, now time.Time) map[string][]client.ServiceProcess {
+	return ServiceProcesses(processes, now)
+}
+
+// ServiceProcesses lists the processes that are alive, by service.
+func ServiceProcesses(processes []roster.Process, now time.Time) map[string][]client.ServiceProcess {
 	by := map[string][]client.ServiceProcess{}
 	for _, p := range processes {
 		if now.Sub(p.SeenAt) > roster.GoneAfter {
@@ -46,11 +50,7 @@ func ProcessesByService(processes []roster.Process, serviceOf map[string]string,
 		if p.PartOf != "" && slices.ContainsFunc(processes, func(whole roster.Process) bool { return whole.Instance == p.PartOf }) {
 			continue
 		}
-		service := p.Service
-		for _, sub := range p.Subscriptions {
-			service = cmp.Or(service, serviceOf[sub.Name])
-		}
-		by[service] = append(by[service], client.ServiceProcess{
+		by[p.Service] = append(by[p.Service], client.ServiceProcess{
 			Instance: p.Instance, StartedAt: p.StartedAt, SeenAt: p.SeenAt, Version: p.Version, Build: p.Build, Stopping: p.Stopping,
 		})
 	}
