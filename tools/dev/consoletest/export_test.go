@@ -28,12 +28,13 @@ func TestExportAndCommandCarryTheFilters(t *testing.T) {
 	for _, page := range [][2]string{
 		{"/audit?actor=ann&from=2020-01-01T00:00:00Z", "audit ls --actor ann --since 2020-01-01T00:00:00Z"},
 		{"/dead-letters?subscription=mail", "dead ls --subscription mail"},
+		{"/dead-letters?consumer=mail", "dead ls --consumer mail"},
 		{"/sagas?outcome=dead", "sagas ls --outcome dead"},
 		{"/failures?handler=stats", "dead ls --subscription stats"},
 		{"/scheduled?idempotencyKey=k", "scheduled ls --key k"},
 		{"/commands?commandType=refund", "commands ls --type refund"},
 		{"/events?consumer=mail&consumer=sms&aggregateId=%3Dit's&errorText=no+file&exhausted=true",
-			`events ls --consumer mail,sms --aggregate-id '=it'\''s' --error-text 'no file' --exhausted=true`},
+			`events ls --subscriber mail,sms --aggregate-id '=it'\''s' --error-text 'no file' --exhausted=true`},
 	} {
 		b.open(page[0])
 		if got, want := b.copied("Copy as command"), "jetmesh "+page[1]+" --admin-url "+s.base; got != want {

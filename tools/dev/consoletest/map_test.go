@@ -32,7 +32,7 @@ func TestMapLeadsFromServiceToTypeToFailures(t *testing.T) {
 	b.sees("Services 1 Types 1")
 	b.press("storefront")
 	b.sees("Gets events from")
-	b.open("/map?service=mail") // as in 0.5, where each subscriber was a service
+	b.open("/map?service=storefront")
 	b.shows("h1", "storefront")
 	b.press("order.placed")
 	b.sees("Published by")

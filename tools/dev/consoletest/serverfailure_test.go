@@ -7,8 +7,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"path"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -89,38 +87,4 @@ func TestServerFailsAndComesBack(t *testing.T) {
 	b.confirm("Replay")
 	b.sees("Replayed")
 	meshtest.Await(t, "one replay", func() bool { row, _ := env.Row(id); return row.Status != "failed" || row.Generation == 1 })
-}
-
-// A server before 0.6 knows neither states nor services.
-func TestEventTabsWorkWithAnOlderServer(t *testing.T) {
-	t.Parallel()
-	s, _ := exhaustedReceipts(t)
-	s.env.Write(meshtest.Event("nobody"))
-	target, err := url.Parse(s.base)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := httputil.NewSingleHostReverseProxy(target)
-	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch name, query := path.Base(r.URL.Path), r.URL.Query(); {
-		case name == "event-counts" || name == "services":
-			http.NotFound(w, r)
-		case strings.HasPrefix(r.URL.Path, "/api/") && (query.Has("state") || query.Has("byService")):
-			w.WriteHeader(http.StatusUnprocessableEntity)
-		default:
-			proxy.ServeHTTP(w, r)
-		}
-	}))
-	defer front.Close()
-
-	b := newTab(t, front.URL, desk)
-	b.open("/events?state=waiting")
-	b.rowsAre(1)
-	b.press("Exhausted")
-	b.rowsAre(2)
-	b.gone("Running")
-	for _, page := range []string{"/subscriptions", "/map"} {
-		b.open(page)
-		b.sees("2 exhausted")
-	}
 }

@@ -18,8 +18,8 @@ export async function loadOutboxes(signal: AbortSignal): Promise<boolean> {
   try {
     outboxes.value = (await ask(api.GET('/api/v1/admin/outbox/outboxes', { signal, ...inOutbox('') }))).items;
   } catch (e) {
-    if (!(e instanceof Problem) || (e.status !== 403 && e.status !== 404)) throw e;
-    outboxes.value = []; // the caller may not see other outboxes, or the server is from before 0.3
+    if (!(e instanceof Problem) || e.status !== 403) throw e;
+    outboxes.value = []; // the caller may not see other outboxes
   }
   return true;
 }

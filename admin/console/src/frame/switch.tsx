@@ -63,8 +63,6 @@ export function Unreachable(): JSX.Element | null {
   const error = overview.value?.error;
   const o = shownOutbox.value;
   if (!chosenOutbox.value || o?.own || !error || (error.code !== 'no_such_outbox' && error.status !== 503)) return null;
-  const end = o?.admin === 'outdated' && o.consoleUrl
-    ? <a class="link" href={o.consoleUrl}>Open its console</a>
-    : <a class="link" href={link({ outbox: '' })}>Go to the overview</a>;
+  const end = <a class="link" href={link({ outbox: '' })}>Go to the overview</a>;
   return <div class="unanswered"><Bar kind="is-bad" shape="dead" end={end}>{error.message}</Bar></div>;
 }

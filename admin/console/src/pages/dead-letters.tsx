@@ -50,7 +50,7 @@ export function DeadLetters(): JSX.Element {
   const filter = { ...(chosenOutbox.value && { source: chosenOutbox.value }), ...typed };
   const live = useLive(
     `dead letters ${JSON.stringify([filter, cursor])}`,
-    // This server has the dead letters of all outboxes, and an older one would refuse "latest".
+    // This server has the dead letters of all outboxes.
     (signal) => ask(api.GET('/api/v1/admin/outbox/dead-letters', { params: { query: { ...filter, latest: true, cursor, limit: 50 } }, signal, ...inOutbox('') })),
     { newer: (shown, fresh) => fresh.items.filter((d) => d.seq > (shown.items[0]?.seq ?? 0)).length },
   );

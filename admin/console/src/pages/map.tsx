@@ -5,7 +5,7 @@ import '../style/subs.css';
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 
-import { api, ask, inOutbox, Problem } from '../api/client';
+import { api, ask, inOutbox } from '../api/client';
 import { useLive } from '../api/live';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
@@ -28,8 +28,7 @@ export function MapPage(): JSX.Element {
   const query = place.value.query;
   const focus = query.get('service') ?? query.get('type');
   useEffect(() => scrollTo(0, 0), [focus]);
-  const named = query.get('service') ?? ''; // in addresses from before 0.6, often a subscriber
-  const service = live.value?.services.find((s) => s.name === named) ?? live.value?.services.find((s) => s.subscriptions.includes(named));
+  const service = live.value?.services.find((s) => s.name === query.get('service'));
   const type = live.value?.types.find((t) => t.eventType === query.get('type'));
   const text = focus === null ? live.value && summary(live.value) : service ? describeService(service) : type && describeType(type);
   return (
@@ -54,14 +53,8 @@ export function MapPage(): JSX.Element {
   );
 }
 
-async function readMap(signal: AbortSignal): Promise<MeshMap> {
-  const get = (byService?: true) => ask(api.GET('/api/v1/admin/outbox/map', { params: { query: { byService } }, signal, ...inOutbox('') }));
-  try {
-    return await get(true);
-  } catch (e) {
-    if (e instanceof Problem && e.status === 422) return get(); // a server before 0.6 may share this one's address
-    throw e;
-  }
+function readMap(signal: AbortSignal): Promise<MeshMap> {
+  return ask(api.GET('/api/v1/admin/outbox/map', { params: { query: { byService: true } }, signal, ...inOutbox('') }));
 }
 
 const unhandled = (types: readonly MapType[]) => types.filter((t) => t.unhandled.length > 0);

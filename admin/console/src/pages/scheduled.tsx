@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { ActButton } from '../actions/act';
 import { eventName } from '../actions/records';
 import { cancelScheduled, moveScheduled, sendScheduled } from '../actions/scheduled';
-import { api, ask, Problem, type Schemas } from '../api/client';
+import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { firstMatches } from '../api/pages';
 import { overview } from '../frame/status';
@@ -49,15 +49,9 @@ export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
 function Waiting({ id }: { id: string | undefined }): JSX.Element {
   const unfiltered = filters.every((f) => !place.value.query.get(f.name));
   const query = { ...asked(filters), withoutFlows: unfiltered || undefined, cursor: place.value.query.get('cursor') ?? undefined, limit: 50 };
-  const live = useLive(`scheduled ${JSON.stringify(query)}`, async (signal) => {
-    const get = (of: typeof query) => firstMatches((cursor) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query: { ...of, cursor } }, signal })), of.cursor);
-    try {
-      return await get(query);
-    } catch (e) {
-      if (e instanceof Problem && e.status === 422) return get({ ...query, withoutFlows: undefined }); // the outbox's admin server may be from before 0.4
-      throw e;
-    }
-  });
+  const live = useLive(`scheduled ${JSON.stringify(query)}`, (signal) => (
+    firstMatches((cursor) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query: { ...query, cursor } }, signal })), query.cursor)
+  ));
   const pane = id && <Details key={id} id={id} changed={live.again} />;
   if (narrow.value && pane) return pane;
   return (

@@ -29,9 +29,12 @@ const exportable = new Set<Listing['path']>(['events', 'failure-groups', 'dead-l
 
 /** Flags that are not the parameter's name in kebab case. */
 const flags: Record<string, string> = {
-  state: 'status', eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', writtenFrom: 'since', writtenTo: 'until',
+  consumer: 'subscriber', state: 'status', eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', writtenFrom: 'since', writtenTo: 'until',
   failedFrom: 'failed-since', fingerprint: 'group', planned: 'postponed', from: 'since', to: 'until', source: 'outbox',
 };
+
+/** A dead letter has both a consumer and a subscription, and each has its own flag. */
+const deadLetterFlags: Record<string, string> = { ...flags, consumer: 'consumer' };
 
 /** These flags take their values with commas; the others are repeated. */
 const joined = new Set(['status', 'consumer', 'eventType']);
@@ -46,7 +49,7 @@ function quoted(word: string): string {
 
 function commandOf({ path, filters }: Listing, ...more: string[]): string {
   const words = Object.entries(filters).flatMap(([name, value]) => {
-    const flag = '--' + (flags[name] ?? name.replace(/[A-Z]/g, (c) => '-' + c.toLowerCase()));
+    const flag = '--' + ((path === 'dead-letters' ? deadLetterFlags : flags)[name] ?? name.replace(/[A-Z]/g, (c) => '-' + c.toLowerCase()));
     const values = valuesOf(value);
     return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' || name === 'planned' ? '=' : ' '}${quoted(v)}`);
   });

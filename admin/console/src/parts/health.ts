@@ -25,7 +25,7 @@ export function shownHealth(h: Health | undefined): Health | undefined {
 /** How the server's verdict on a subscription looks. No page has a rule of its own. */
 export function lookOf(health: Health | undefined): Look {
   const h = shownHealth(health);
-  const state = h?.state ?? 'unknown'; // a server before 0.4 sends none
+  const state = h?.state ?? 'unknown';
   const word = state.replace('-', ' ');
   if (h?.level === 'attention') return { shape: 'dead', word, rank: state === 'failing' ? 3 : 4 };
   const [shape, rank] = looks[state] ?? ['failed', 2];

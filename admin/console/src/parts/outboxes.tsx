@@ -10,7 +10,7 @@ import { Bar, Failed } from './states';
 import '../style/outboxes.css';
 
 const reasons: Record<NonNullable<Asked['reason']>, string> = {
-  timeout: 'no answer within 2 s', outdated: 'its admin server is from before 0.3', no_admin: 'no admin server is running', refused: 'the request was refused', failed: 'the request failed',
+  timeout: 'no answer within 2 s', no_admin: 'no admin server is running', refused: 'the request was refused', failed: 'the request failed',
 };
 
 export function whyUnanswered(o: Asked): string {
@@ -26,10 +26,7 @@ export function namesOf(all: readonly { name: string }[]): string {
 export function Unanswered({ of, brief }: { of: readonly Asked[] | undefined; brief?: boolean }): JSX.Element | null {
   const missing = unanswered(of);
   if (missing.length === 0) return null;
-  const why = missing.map((o) => {
-    const own = o.reason === 'outdated' && findOutbox(o.source ?? o.name)?.consoleUrl;
-    return <span key={o.name} class="why">{o.name}: {(o.detail ?? whyUnanswered(o)).replace(/\.$/, '')}. {own && <a class="link" href={own}>Open its console</a>}</span>;
-  });
+  const why = missing.map((o) => <span key={o.name} class="why">{o.name}: {(o.detail ?? whyUnanswered(o)).replace(/\.$/, '')}. </span>);
   return (
     <div class="unanswered" role="status">
       <Bar shape="failed">

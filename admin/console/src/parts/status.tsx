@@ -10,7 +10,7 @@ interface Settling {
   maxRetries: number;
   nextRetryAt?: string;
   unowned?: boolean;
-  /** Commands have none, nor have the events of a server before 0.6. */
+  /** Commands have none. */
   state?: string;
   waitReason?: { code: string } | undefined;
 }

@@ -71,7 +71,7 @@ export function InPayloads({ text }: { text: string }): JSX.Element {
       )}
       <p class="pager" role="status">
         <span>
-          {problem ? `Payloads were not searched. ${problem.status === 422 && text.length <= 256 ? 'That needs an admin server of 0.6 or newer.' : problem.message}`
+          {problem ? `Payloads were not searched. ${problem.message}`
             : busy ? 'Searching…'
             : <>{latest.length === 0 && 'No match. '}{back ? <>Searched back to <At at={back} />.</> : whole && !more && 'All payloads were searched.'}</>}
         </span>

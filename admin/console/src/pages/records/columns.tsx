@@ -75,5 +75,5 @@ function matter(r: Row): ComponentChildren {
   if (isPostponed(r)) return <span title={r.errorMessage}>for <Ago at={r.waitReason?.since ?? r.updatedAt} />{r.errorMessage && `: ${gist(r.errorMessage)}`}</span>;
   if (r.state === 'running' || r.waitReason) return <Why of={r} />;
   if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{gist(r.errorMessage || r.errorCode)}</span>;
-  return r.heldBy && <Why of={{ ...r, waitReason: { code: 'earlier_event', text: '', eventId: r.heldBy } }} />; // from a server before 0.6
+  return null;
 }

@@ -105,7 +105,7 @@ export const events: Kind = {
     { name: 'eventType', word: 'Type', several: true },
     common.aggregateId, tenantFilter, common.idempotencyKey, common.traceId,
     { ...common.createdFrom, name: 'writtenFrom' }, { ...common.createdTo, name: 'writtenTo' },
-    // The time of a subscriber's copy, which charts and older addresses select by.
+    // The time of a subscriber's copy, which charts select by.
     { ...common.createdFrom, word: 'Written or copied since', hidden: true }, { ...common.createdTo, word: 'Written or copied before', hidden: true },
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', several: true, rare: true },

@@ -27,7 +27,7 @@ import { decide, nameOf, whyNot, type What } from './deeds';
 import type { Kind, Page, Row, Troubles } from './kind';
 import { useKnown } from './known';
 import { listed } from './opened';
-import { chosenState, forServer, hasFailed, tabFilter, Tabs, useTabCounts, WithoutCopy } from './tabs';
+import { chosenState, hasFailed, tabFilter, Tabs, useTabCounts, WithoutCopy } from './tabs';
 import { Write } from './write';
 import '../../style/records.css';
 
@@ -41,7 +41,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const sort = address.get('sort'), cursor = address.get('cursor') ?? undefined;
   const counts = useTabCounts(kind);
   const tab = kind.noun === 'event' ? tabFilter(counts) : {};
-  const filter = { ...forServer(asked(filters), counts), ...tab };
+  const filter = { ...asked(filters), ...tab };
   const query = { ...filter, ...(sort ? { sort } : {}) };
   const key = [...address].filter(([name]) => name !== 'columns').join('&') + JSON.stringify([tab, Object.keys(filter)]);
   const all = kind.noun === 'event' && place.value.all; // only for reading, because an action runs in one outbox

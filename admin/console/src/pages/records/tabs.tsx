@@ -17,13 +17,8 @@ type Counts = Schemas['EventCounts'];
 
 const states = ['scheduled', 'waiting', 'postponed', 'running', 'retrying', 'exhausted', 'skipped', 'handled'] as const;
 
-/** A tab takes the place of these older filters. */
+/** A tab takes the place of these filters. */
 const replaced = ['status', 'exhausted'];
-
-/** The tabs that a server before 0.6 can list, in its words. */
-const before06: Record<string, Query | undefined> = {
-  waiting: { status: ['pending', 'dispatching'] }, retrying: { exhausted: 'false' }, exhausted: { exhausted: 'true' }, skipped: { status: ['skipped'] }, handled: { status: ['dispatched'] },
-};
 
 export function chosenState(): string {
   return place.value.query.get('state') ?? '';
@@ -40,25 +35,15 @@ export function useTabCounts(kind: Kind): Live<Counts | null> {
   const { query: address, all } = place.value;
   return useLive(`counts ${kind.path} ${JSON.stringify(filters.map((f) => address.getAll(f.name)))}`, async (signal) => (
     kind.noun === 'event' ? ask(api.GET('/api/v1/admin/outbox/event-counts', { params: { query: asked(filters) }, signal, ...(all && inOutbox('*')) })) : null
-  ), { every: (counts) => (!counts ? 0 : counts.atLeast?.length ? 15 * second : 5 * second), final: (e) => e.status === 404 });
+  ), { every: (counts) => (!counts ? 0 : counts.atLeast?.length ? 15 * second : 5 * second) });
 }
-
-const isOld = (counts: Live<Counts | null>) => counts.error?.status === 404;
 
 /** The chosen tab as a filter of the API. */
 export function tabFilter(counts: Live<Counts | null>): Query {
   const state = chosenState();
   if (!state) return {};
   if (state === 'postponed') return { state: counts.value?.plannedInOrder ? ['waiting', 'retrying'] : 'retrying', planned: 'true' };
-  if (state === 'retrying' && counts.value?.planned) return { state, planned: 'false' }; // a server before 0.7 refuses the filter
-  return (isOld(counts) ? before06[state] : undefined) ?? { state };
-}
-
-const periodBefore06: Record<string, string | undefined> = { writtenFrom: 'createdFrom', writtenTo: 'createdTo' };
-
-/** The filters under the names that the server knows. */
-export function forServer(filter: Query, counts: Live<Counts | null>): Query {
-  return isOld(counts) ? Object.fromEntries(Object.entries(filter).map(([name, value]) => [periodBefore06[name] ?? name, value])) : filter;
+  return state === 'retrying' ? { state, planned: 'false' } : { state };
 }
 
 /** The states of events, each with the length of its list. */
@@ -73,7 +58,7 @@ export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
     const to = link('events', { outbox: all ? '*' : undefined }, Object.fromEntries(kept.map((name) => [name, query.getAll(name)])), { state });
     return <a key={state} href={to} aria-current={state === current ? 'true' : undefined}>{word} <b>{text}</b></a>;
   };
-  const hasTab = (state: string) => (state === 'postponed' ? !!c?.postponed || current === state : !isOld(counts) || before06[state]);
+  const hasTab = (state: string) => state !== 'postponed' || !!c?.postponed || current === state;
   const due = states.filter((state) => state !== 'scheduled');
   const total = apart ? number(due.reduce((n, state) => n + (apart[state] ?? 0), 0)) + (due.some((state) => apart.atLeast?.includes(state)) ? '+' : '') : undefined;
   return (

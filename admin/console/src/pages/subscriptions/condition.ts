@@ -38,7 +38,6 @@ export function rowOf(sub: Subscription, endpoint: Endpoint | undefined): Row {
 }
 
 function conditionOf(s: Subscription): Look {
-  if (!s.health && s.counts?.exhausted) return { shape: 'dead', word: 'failing', rank: 3 }; // from an admin server before 0.4
   const look = lookOf(s.health);
   const until = s.pausedUntil && /^(\d\d:\d\d):\d\d$/.exec(clock(s.pausedUntil))?.[1]; // only a time of today fits the column
   return look.word === 'paused' && until ? { ...look, word: `paused until ${until}` } : withPause(look, s.health);

@@ -18,7 +18,7 @@ export function Notices({ sub }: { sub: Subscription }): JSX.Element {
           The oldest started on <a class="link" href={link('events', h.eventId)}>this event</a> <Ago at={h.since} /> ago. Restart the process.
         </Bar>
       ))}
-      {missed && <Bar shape="failed">This tap ignored {missed} before it had a handler. Run <code>jetmesh doctor</code> for the refill command.</Bar>}
+      {missed && <Bar shape="failed">This tap ignored {missed} before it had a handler. Run <code>jetmesh doctor</code> for the resend command.</Bar>}
       {ignored && <Bar kind="is-info" shape="skipped">This tap has no handler for {ignored}, and ignores those events.</Bar>}
     </>
   );

@@ -9,7 +9,7 @@ import type { Subscription } from './condition';
 /** How fast the subscriber works, and when it will have caught up. */
 export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
   const p = sub.pace;
-  if (!p) return sub.settings ? <p class="dim">Its slots and run time are unknown, because a process is from before 0.7.</p> : null;
+  if (!p) return null;
   const backlog = sub.health?.state === 'stalled' && p.catchUpSeconds ? '' : backlogText(p); // the estimate is from before the stall
   const busy = Math.min(Math.max(p.busy, sub.running?.length ?? 0), p.slots); // runs are reported sooner than the load
   return (

@@ -18,9 +18,9 @@ export type Service = Schemas['Service'];
 
 const mostRuns = 3;
 
-/** The services by name. There are none while the server cannot say, as one before 0.6 cannot. */
+/** The services by name. */
 export function useServices(): ReadonlyMap<string, Service> {
-  const live = useLive('services', (signal) => ask(api.GET('/api/v1/admin/outbox/services', { signal, ...inScope() })), { final: (e) => e.status === 404 });
+  const live = useLive('services', (signal) => ask(api.GET('/api/v1/admin/outbox/services', { signal, ...inScope() })));
   return new Map(live.value?.items.map((s) => [s.name, s]));
 }
 
