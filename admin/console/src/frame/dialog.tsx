@@ -1,15 +1,17 @@
 import { signal } from '@preact/signals';
-import type { ComponentChildren, JSX, VNode } from 'preact';
+import { type ComponentChildren, Fragment, type JSX, type VNode } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 
 import { hold } from '../api/live';
 import { noteDialog } from '../history';
 
 const open = signal<VNode | undefined>(undefined);
+let shown = 0;
 
 /** One dialog at a time; the page behind it stands still. */
 export function show(dialog: VNode): void {
-  open.value = dialog;
+  // Without a key, it would inherit the fields, the idempotency key and the element of a dialog that it replaces.
+  open.value = <Fragment key={++shown}>{dialog}</Fragment>;
   noteDialog(close);
 }
 

@@ -82,7 +82,7 @@ export function Filters({ filters, children, end }: { filters: readonly Filter[]
 function ChooseFilter({ filters }: { filters: readonly Filter[] }): JSX.Element {
   return (
     <Dialog title="Filter by" foot={<button class="btn" type="button" onClick={close}>Cancel</button>}>
-      <div class="btns">{filters.map((f, i) => <button key={f.name} class="btn" type="button" {...(i === 0 ? { 'data-first': true } : {})} onClick={() => show(<FilterDialog key={f.name} filter={f} />)}>{f.word}</button>)}</div>
+      <div class="btns">{filters.map((f, i) => <button key={f.name} class="btn" type="button" {...(i === 0 ? { 'data-first': true } : {})} onClick={() => show(<FilterDialog filter={f} />)}>{f.word}</button>)}</div>
     </Dialog>
   );
 }
