@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
-
-	"jetmesh/internal/compat"
 )
 
 const (
@@ -150,7 +148,7 @@ func (c caller) compensate(ctx context.Context, request, result []byte) error {
 		found := c.call(ctx, &c.act.lookupCall, ctx.Done(), func(ctx context.Context) (any, error) {
 			return c.act.lookup(ctx, c.step, requirement)
 		}, nil)
-		unreachable := errors.As(found.err, new(*net.OpError)) && !compat.SagaNotApplied.Old()
+		unreachable := errors.As(found.err, new(*net.OpError))
 		switch {
 		case IsNotApplied(found.err) && !unreachable: // a failed connection says nothing about the call
 			return nil

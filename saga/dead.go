@@ -41,7 +41,7 @@ func (r *Relay) markDead(ctx context.Context, c *claim) error {
 	if r.cfg.BarrierRetention > 0 && r.cfg.BarrierRetention < defaultBarrierRetention {
 		notes.BarrierRetention = r.cfg.BarrierRetention
 	}
-	return outbox.InTx(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
+	return outbox.New(r.cfg.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}

@@ -12,8 +12,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go"
-
-	"jetmesh/internal/compat"
 )
 
 var (
@@ -62,7 +60,7 @@ var (
 //
 // A timeout, a cancellation or a broken connection is returned unchanged, because the call may have been applied.
 func NotApplied(err error) error {
-	if err == nil || lostAnswer(err) && !compat.SagaNotApplied.Old() {
+	if err == nil || lostAnswer(err) {
 		return err
 	}
 	return &notApplied{err}
@@ -112,9 +110,6 @@ func IsNotApplied(err error) bool {
 // hadNoEffect reports whether Forward's error is a refusal and nothing else. An error that is joined with a refusal may
 // be the timeout of an earlier try, which was applied.
 func hadNoEffect(err error) bool {
-	if compat.SagaNotApplied.Old() {
-		return IsNotApplied(err)
-	}
 	switch e := err.(type) {
 	case *notApplied, *refusal, *RepeatedError, *CompensationError: // their parts describe one outcome
 		return IsNotApplied(err)

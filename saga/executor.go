@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/defaults"
@@ -145,7 +144,7 @@ func New(cfg Config) (*Executor, error) {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
 	}
 	x.box = outbox.New(nil).WithSchema(cfg.Schema).WithContextHeaders(cfg.ContextHeaders...)
-	errs := []error{logErr, defaultsErr, compat.Check(), travel.List(cfg.ContextHeaders).Check()}
+	errs := []error{logErr, defaultsErr, travel.List(cfg.ContextHeaders).Check()}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))

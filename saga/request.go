@@ -10,7 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/advice"
@@ -170,7 +169,7 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 // repeat answers a request whose ID is taken. It may be another work's: works without a name share their IDs, and so do
 // units that begin with the same work.
 func (r *run) repeat(first *storedRequest) error {
-	if r.request.name != r.name() && r.isOtherWork(first.codes) && !compat.SagaRepeatedID.Old() {
+	if r.request.name != r.name() && r.isOtherWork(first.codes) {
 		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name, "+
 			"and add the one with the ID first to its Unit", first.id, first.codes[0])
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/obs/advice"
 )
 
@@ -82,7 +81,7 @@ func (r *run) checkRetries(ctx context.Context) error {
 		}
 		t := r.tries[root]
 		lacking := t.lacks(root.dropped)
-		if len(lacking) == 0 || compat.SagaFailedWork.Old() {
+		if len(lacking) == 0 {
 			continue
 		}
 		if len(t.changes) == 0 && t.name != "" && t.name == root.dropped.name {

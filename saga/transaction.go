@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// commitTimeout bounds the COMMIT of a Config.Transactor, as outbox.InTx bounds its own.
+// commitTimeout bounds the COMMIT of a Config.Transactor, as outbox.Client.InTx bounds its own.
 const commitTimeout = 30 * time.Second
 
 // commit runs the business transaction. After an error, r.inDoubt says whether it may have committed.

@@ -92,31 +92,6 @@ func TestPgdriverFailsOnlyTheBadEventOfABatch(t *testing.T) {
 	requireOnlyFailure(t, env, inBatchesOf(5, sub), written, 1, "duplicate key")
 }
 
-func TestPgdriverAcksNoBatchWhoseFirstDeliveryFailed(t *testing.T) {
-	env, db := withPgdriver(t)
-	written := writeOrders(t, env, db, "a", "b", "c")
-	exec(t, env.Pool, `alter table mesh.inbox add constraint refused check (current_setting('test.order', true) is distinct from 'c')`)
-	sub := mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.placed"}, func(ctx context.Context, b mesh.Batch[int]) error {
-		tx, err := db.BeginTx(ctx, nil)
-		if err != nil {
-			return err
-		}
-		defer tx.Rollback()
-		for _, d := range b {
-			if _, err := tx.ExecContext(ctx, `select set_config('test.order', $1, true)`, d.AggregateID); err != nil {
-				return err
-			}
-			if first, err := outbox.FirstDelivery(ctx, tx, d.Delivery); first {
-				d.Fail(insertOrder(ctx, tx, d.AggregateID))
-			} else {
-				d.Fail(err)
-			}
-		}
-		return tx.Commit()
-	})
-	requireOnlyFailure(t, env, inBatchesOf(3, sub), written, 2, "refused")
-}
-
 func inBatchesOf(size int, sub mesh.Subscription) mesh.Subscription {
 	sub.BatchSize = size
 	sub.BatchWait = 10 * time.Second

@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
@@ -211,7 +210,7 @@ func (c *Command) sameAggregate(other *Command) bool {
 // checkBridged is checkKey for the bridge. It also refuses another aggregate, since Write could not report Differs.
 func (c *Command) checkBridged(stored *Command) error {
 	err := c.checkKey(stored)
-	if err == nil && !c.sameAggregate(stored) && !compat.CommandKey.Old() {
+	if err == nil && !c.sameAggregate(stored) {
 		return c.keyTaken("of another aggregate", "write it with a key that no other database uses")
 	}
 	return err
@@ -220,7 +219,7 @@ func (c *Command) checkBridged(stored *Command) error {
 // checkKey returns a [mesh.FieldError] if stored, which has c's key or id, is of another consumer, type or tenant.
 func (c *Command) checkKey(stored *Command) error {
 	switch {
-	case (c.Consumer != stored.Consumer || c.Type != stored.Type) && !compat.CommandKey.Old():
+	case c.Consumer != stored.Consumer || c.Type != stored.Type:
 		return c.keyTaken(fmt.Sprintf("for subscriber %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the subscriber and the type in it")
 	case tenant.Differ(tenant.Of(c.Headers), tenant.Of(stored.Headers)):
 		return c.keyOfAnotherTenant()

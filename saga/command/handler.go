@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
@@ -50,7 +49,7 @@ func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T
 			return mesh.Undecodable(d.Data, err)
 		}
 		unread, lacking := jsonfields.Mismatch(reflect.TypeFor[T](), raw.Data)
-		if unread && !compat.CommandFields.Old() {
+		if unread {
 			return mesh.Undecodable(d.Data, errors.New("none of its fields would be read: match the names, or tag the type's fields omitempty"))
 		}
 		if lacking != "" && advice.RenamedField.IsNew(ctx, consumer+" "+commandType) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
@@ -78,7 +77,7 @@ func replaceLost(ctx context.Context, tx flowstore.Tx, def *flowstate.Definition
 // and neither do the events of a flow whose Done, Undone or Late starts the new one.
 func beginAtCause(ctx context.Context, tx flowstore.Tx, def *flowstate.Definition, f *flowstate.Flow, now time.Time) error {
 	cause, inHandler := lineage.OriginOf(ctx, f.AggregateID)
-	if !inHandler || !awaitsEvents(def) || compat.FlowStartTime.Old() {
+	if !inHandler || !awaitsEvents(def) {
 		return nil
 	}
 	since := now.Add(-cause.Age)

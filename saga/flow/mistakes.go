@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/jsonx/shape"
@@ -42,9 +41,6 @@ func warnOfForgottenField[S any](ctx context.Context, definition string, stored 
 
 // isOtherReply reports whether a reply or an event decodes as an R without having any of its fields.
 func isOtherReply[R any](payload []byte) bool {
-	if compat.FlowEmptyReply.Old() {
-		return false
-	}
 	if string(bytes.TrimSpace(payload)) == "null" {
 		zero, err := json.Marshal(new(R))
 		return err == nil && string(zero) != "null" && string(zero) != "{}"

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 )
@@ -77,6 +76,7 @@ func (s *script) play(words string) string {
 type steps = []Step[booking]
 
 func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
+	t.Parallel()
 	paid, shipped := await("paid"), await("shipped")
 	passed := paid.If(never)
 	checked := paid.Check(func(_ booking, cents int) error {
@@ -86,42 +86,33 @@ func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
 		return nil
 	})
 	for i, c := range []struct {
-		old        compat.Difference
 		steps      steps
 		play, want string
 	}{
-		{"", steps{paid}, "paid:1 paid:2", "second_event:2 done"},
-		{"", steps{paid}, "cancel paid:1 paid:2", "too_late:1 second_event:2 undone"},
-		{"", steps{shipped, paid}, "paid:1 cancel", "too_late:1 undone"},
-		{"", steps{paid.Or(shipped)}, "paid:1 shipped:2 paid:3", "too_late:2 second_event:3 done"},
-		{"", steps{checked}, "paid:0 paid:1", "too_late:1 undone"},
-		{"", steps{checked}, "cancel paid:0 paid:1", "too_late:1 undone"},
-		{"", steps{shipped, passed}, "paid:1 shipped:2 paid:3", "passed_over:1 passed_over:3 done"},
-		{"", steps{paid.UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
-		{"", steps{NoReturn[booking](), checked.UndoInLate()}, "paid:0 paid:1", "refused:0 done"},
+		{steps{paid}, "paid:1 paid:2", "second_event:2 done"},
+		{steps{paid}, "cancel paid:1 paid:2", "too_late:1 second_event:2 undone"},
+		{steps{shipped, paid}, "paid:1 cancel", "too_late:1 undone"},
+		{steps{paid.Or(shipped)}, "paid:1 shipped:2 paid:3", "too_late:2 second_event:3 done"},
+		{steps{checked}, "paid:0 paid:1", "too_late:1 undone"},
+		{steps{checked}, "cancel paid:0 paid:1", "too_late:1 undone"},
+		{steps{shipped, passed}, "paid:1 shipped:2 paid:3", "passed_over:1 passed_over:3 done"},
+		{steps{paid.UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
+		{steps{NoReturn[booking](), checked.UndoInLate()}, "paid:0 paid:1", "refused:0 done"},
 
-		{"", steps{shipped.AllowMore()}, strings.Repeat("shipped:1 ", 300), "done"},
-		{"", steps{paid, shipped.AllowMore()}, strings.Repeat("shipped:1 ", 30) + "paid:1", "done"},
-		{"", steps{shipped.AllowMore(), shipped.Named("second")}, "shipped:1 shipped:2", "done"},
-		{"", steps{shipped.AllowMore()}, "cancel shipped:1 shipped:2", "too_late:1 second_event:2 undone"},
-		{"", steps{shipped.AllowMore().Or(paid)}, "shipped:1 shipped:2 paid:3", "too_late:3 done"},
-		{"", steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 shipped:3 paid:4", "done"},
-		{"", steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
-		{"", steps{paid.AllowMore().Or(shipped)}, "shipped:1 paid:2", "too_late:2 done"},
-		{"", steps{paid, await("packed"), shipped.AllowMore()}, strings.Repeat("shipped:1 ", 30) + "paid:1 paid:2 packed:3", "second_event:2 done"},
+		{steps{shipped.AllowMore()}, strings.Repeat("shipped:1 ", 300), "done"},
+		{steps{paid, shipped.AllowMore()}, strings.Repeat("shipped:1 ", 30) + "paid:1", "done"},
+		{steps{shipped.AllowMore(), shipped.Named("second")}, "shipped:1 shipped:2", "done"},
+		{steps{shipped.AllowMore()}, "cancel shipped:1 shipped:2", "too_late:1 second_event:2 undone"},
+		{steps{shipped.AllowMore().Or(paid)}, "shipped:1 shipped:2 paid:3", "too_late:3 done"},
+		{steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 shipped:3 paid:4", "done"},
+		{steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
+		{steps{paid.AllowMore().Or(shipped)}, "shipped:1 paid:2", "too_late:2 done"},
+		{steps{paid, await("packed"), shipped.AllowMore()}, strings.Repeat("shipped:1 ", 30) + "paid:1 paid:2 packed:3", "second_event:2 done"},
 
-		{compat.FlowPassedStep, steps{paid.Or(shipped), passed.Named("rest")}, "shipped:1 paid:2", "too_late:2 done"},
-		{compat.FlowSecondEvent, steps{paid}, "paid:1 paid:2", "done"},
-		{compat.FlowSecondEvent, steps{paid}, "cancel paid:1 paid:2", "too_late:1 undone"},
-		{compat.FlowSecondEvent, steps{checked}, "paid:0 paid:1", "too_late:1 undone"},
-		{compat.FlowSecondEvent, steps{paid.UndoInLate()}, "paid:1 paid:2", "second_event:2 done"},
-		{compat.FlowSecondEvent, steps{shipped, passed}, "shipped:1 paid:2", "passed_over:2 done"},
-		{compat.FlowPassedStep, steps{shipped, passed}, "paid:1 shipped:2 paid:3", "done"},
-		{compat.FlowPassedStep, steps{paid}, "paid:1 paid:2", "second_event:2 done"},
-		{"", steps{paid.Apply(func(*booking, int) {})}, "paid:null", "done mismatch"},
-		{compat.FlowEmptyReply, steps{paid.Apply(func(*booking, int) {})}, "paid:null", "done"},
+		{steps{paid.UndoInLate()}, "paid:1 paid:2", "second_event:2 done"},
+		{steps{shipped, passed}, "shipped:1 paid:2", "passed_over:2 done"},
+		{steps{paid.Apply(func(*booking, int) {})}, "paid:null", "done mismatch"},
 	} {
-		t.Setenv(compat.Variable, string(c.old))
 		if got := startScript(t, c.steps...).play(c.play); got != c.want {
 			t.Errorf("case %d, %.40s: got %q, want %q", i, c.play, got, c.want)
 		}
@@ -191,7 +182,19 @@ func TestFlowGoesOnAfterATwinWasAppendedButNotInserted(t *testing.T) {
 	s.flow.Steps[1].Digest = 0
 	s.deploy(seen, full, tip.Named("tip"))
 	if got := s.play("seen:1"); got != stalls {
-		t.Errorf("stored by 0.5: got %q, want %q", got, stalls)
+		t.Errorf("stored without a digest: got %q, want %q", got, stalls)
+	}
+}
+
+func TestStartCallsTheConditionOfALaterStep(t *testing.T) {
+	t.Parallel()
+	called := false
+	startScript(t, await("paid"), Sleep[booking](time.Hour).If(func(booking) bool {
+		called = true
+		return true
+	}))
+	if !called {
+		t.Error("the condition was not called, so the step has no digest")
 	}
 }
 
@@ -228,25 +231,6 @@ func TestUpdatedFlowRecognizesItsStepBesideAnAppendedTwin(t *testing.T) {
 	}
 }
 
-func TestFlowWithoutEarlyCallsStallsAtAnAddedTwin(t *testing.T) {
-	calls := 0
-	seen := await("seen")
-	charge := Ask(Request[int, None]{Consumer: "bank", Type: "charge"}, func(b booking) int {
-		calls++
-		return b.Cents
-	})
-	older, updated := startScript(t, seen, charge), startScript(t, seen, charge)
-	calls = 0
-	t.Setenv(compat.Variable, string(compat.FlowEarlyCalls))
-	updated.update(`{"Cents":150}`)
-	for i, s := range []*script{older, updated, startScript(t, seen, charge)} {
-		s.deploy(seen, charge, charge.Named("rest"))
-		if got := s.play("seen:1"); got != "running unknown_step" || calls > 0 {
-			t.Errorf("flow %d: got %q after %d calls, want a stall and no call", i, got, calls)
-		}
-	}
-}
-
 func TestWithDefaultsNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T) {
 	t.Parallel()
 	paid, scanned := await("paid"), await("scanned").AllowMore()
@@ -274,28 +258,26 @@ func TestWithDefaultsNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T)
 }
 
 func TestUndoneFlowIsFlaggedForDroppedEventsThatLateWouldGet(t *testing.T) {
+	t.Parallel()
 	paid, packed, scanned := await("paid"), await("packed"), await("scanned").AllowMore()
 	scans := func(n int) string { return strings.Repeat("scanned:1 ", n) }
 	const flagged = "undone mismatch"
 	for name, c := range map[string]struct {
-		variable     string
 		steps        steps
 		play, ending string
 	}{
-		"all are kept":           {"", steps{paid, scanned}, scans(21) + "cancel", "undone"},
-		"one is dropped":         {"", steps{paid, scanned}, scans(22) + "cancel", flagged},
-		"hundreds are dropped":   {"", steps{paid, scanned}, scans(450) + "cancel", flagged},
-		"all passed on at once":  {"", steps{paid, scanned}, "cancel " + scans(30), "undone"},
-		"dropped after the end":  {"", steps{paid, scanned}, "cancel " + scans(201), flagged},
-		"done":                   {"", steps{paid, scanned}, scans(450) + "paid:2", "done"},
-		"undone after its step":  {"", steps{paid, scanned, packed}, scans(450) + "paid:2 cancel", "undone"},
-		"passed over, done":      {"", steps{packed, scanned.If(never), paid}, scans(30) + "packed:2 paid:3 " + scans(200), "done"},
-		"passed over, undone":    {"", steps{scanned.If(never), paid}, scans(30) + "cancel", flagged},
-		"the step's other type":  {"", steps{packed.Or(scanned), paid}, "packed:2 " + scans(30) + "cancel", flagged},
-		"beside 20 late answers": {"", steps{paid, packed, scanned}, scans(30) + strings.Repeat("paid:2 ", 21) + "packed:3", "done"},
-		"as in 0.7":              {"0.7", steps{paid, scanned}, scans(450) + "cancel", "undone"},
+		"all are kept":           {steps{paid, scanned}, scans(21) + "cancel", "undone"},
+		"one is dropped":         {steps{paid, scanned}, scans(22) + "cancel", flagged},
+		"hundreds are dropped":   {steps{paid, scanned}, scans(450) + "cancel", flagged},
+		"all passed on at once":  {steps{paid, scanned}, "cancel " + scans(30), "undone"},
+		"dropped after the end":  {steps{paid, scanned}, "cancel " + scans(201), flagged},
+		"done":                   {steps{paid, scanned}, scans(450) + "paid:2", "done"},
+		"undone after its step":  {steps{paid, scanned, packed}, scans(450) + "paid:2 cancel", "undone"},
+		"passed over, done":      {steps{packed, scanned.If(never), paid}, scans(30) + "packed:2 paid:3 " + scans(200), "done"},
+		"passed over, undone":    {steps{scanned.If(never), paid}, scans(30) + "cancel", flagged},
+		"the step's other type":  {steps{packed.Or(scanned), paid}, "packed:2 " + scans(30) + "cancel", flagged},
+		"beside 20 late answers": {steps{paid, packed, scanned}, scans(30) + strings.Repeat("paid:2 ", 21) + "packed:3", "done"},
 	} {
-		t.Setenv(compat.Variable, c.variable)
 		if got := " " + startScript(t, c.steps...).play(c.play); !strings.HasSuffix(got, " "+c.ending) {
 			t.Errorf("%s: got %q, want %q", name, got[max(len(got)-60, 0):], c.ending)
 		}

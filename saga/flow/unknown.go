@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/compat"
 	"jetmesh/internal/jsonx/jsonfields"
 )
 
@@ -94,7 +93,7 @@ func (u unknownFields) merge(path string, stored, known, changed json.RawMessage
 	if string(stored) == string(known) {
 		return changed
 	}
-	if changed[0] == '[' && !compat.FlowItemFields.Old() {
+	if changed[0] == '[' {
 		return u.mergeItems(path, stored, known, changed)
 	}
 	var was, kept, now map[string]json.RawMessage

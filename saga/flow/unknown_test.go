@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"jetmesh/internal/compat"
 )
 
 func TestItemsKeepTheFieldsOfAnotherVersion(t *testing.T) {
@@ -27,15 +25,6 @@ func TestItemsKeepTheFieldsOfAnotherVersion(t *testing.T) {
 		if got, _, err := changeData([]byte(stored), change); string(got) != want || err != nil {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
-	}
-}
-
-func TestReplacedItemInheritsNothingOnRequest(t *testing.T) {
-	t.Setenv(compat.Variable, string(compat.FlowItemFields))
-	type cart struct{ Lines []struct{ Cents int } }
-	got, _, err := changeData([]byte(`{"Lines":[{"Cents":1,"Tip":7}],"Note":1}`), func(c *cart) { c.Lines[0].Cents = 2 })
-	if want := `{"Lines":[{"Cents":2}],"Note":1}`; string(got) != want || err != nil {
-		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }
 

@@ -1,6 +1,7 @@
 package sagatest
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +17,6 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"
 )
@@ -179,7 +179,7 @@ func (f *Flows[S]) act(id, action string) {
 
 func (f *Flows[S]) commit(do func(pgx.Tx) error) {
 	f.tb.Helper()
-	f.check(outbox.InTx(f.tb.Context(), f.env.Pool, do))
+	f.check(f.env.Outbox.InTx(f.tb.Context(), func(_ context.Context, tx pgx.Tx) error { return do(tx) }))
 	f.Settle()
 }
 

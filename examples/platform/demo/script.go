@@ -101,9 +101,9 @@ func (d *Demo) script() []scene {
 		{5, "The partner Tea Times is down for a while. Its webhooks wait.", "webhooks ls", set(&w.partnerAway, true)},
 		{5, "The payment providers do not answer. The cashier's command is retried.", "commands ls --status failing", d.unanswered},
 		{7, "The mail server is back.", "", set(&w.mailAway, false)},
-		{0, "", "", d.operate("events", "replay", "--consumer", "mail", "--status", "failed", "--per-second", "1", "--yes", "--detach", "--reason", "the mail server is back")},
+		{0, "", "", d.operate("events", "replay", "--subscriber", "mail", "--status", "failed", "--per-second", "1", "--yes", "--detach", "--reason", "the mail server is back")},
 		{1, "", "", d.mistake},
-		{5, "", "", d.operate("commands", "enqueue", "--consumer", "search-index", "--type", "search-index.index.rebuild", "--aggregate-type", "index", "--aggregate-id", "articles", "--payload", "{}")},
+		{5, "", "", d.operate("commands", "enqueue", "--subscriber", "search-index", "--type", "search-index.index.rebuild", "--aggregate-type", "index", "--aggregate-id", "articles", "--payload", "{}")},
 		{5, "A moderator decides on an old page. The command is refused, since the article has changed.", "commands ls --status failing", d.stale},
 		{5, "The payment providers answer, and accounting has opened its books.", "", set(&w.providerAway, false)},
 		{0, "", "", set(&w.ledgerClosed, false)},
@@ -232,11 +232,11 @@ func (d *Demo) unanswered(ctx context.Context) error {
 
 // warehouse leaves one command waiting, and skips the one before.
 func (d *Demo) warehouse(ctx context.Context) error {
-	count := []string{"commands", "enqueue", "--consumer", "warehouse", "--type", "warehouse.shelf.count", "--aggregate-type", "shelf", "--aggregate-id", "S-1", "--payload", "{}"}
+	count := []string{"commands", "enqueue", "--subscriber", "warehouse", "--type", "warehouse.shelf.count", "--aggregate-type", "shelf", "--aggregate-id", "S-1", "--payload", "{}"}
 	if _, err := d.types(ctx, count...); err != nil {
 		return err
 	}
-	before, err := d.find(ctx, func(map[string]any) bool { return true }, "commands", "ls", "--consumer", "warehouse", "--status", "pending")
+	before, err := d.find(ctx, func(map[string]any) bool { return true }, "commands", "ls", "--subscriber", "warehouse", "--status", "pending")
 	if before == "" {
 		return err
 	}
@@ -263,14 +263,14 @@ func (d *Demo) stale(ctx context.Context) error {
 	if err := d.cfg.DB.QueryRow(ctx, `select id from blog.article where status = 'published' order by updated_at desc limit 1`).Scan(&article); err != nil {
 		return err
 	}
-	_, err := d.types(ctx, "commands", "enqueue", "--consumer", "blog", "--type", "blog.article.update-status", "--aggregate-type", "blog-article", "--aggregate-id", article,
+	_, err := d.types(ctx, "commands", "enqueue", "--subscriber", "blog", "--type", "blog.article.update-status", "--aggregate-type", "blog-article", "--aggregate-id", article,
 		"--payload", `{"status": "unpublished", "expectedStatus": "draft"}`)
 	return err
 }
 
 // skipDead skips a letter to a mailbox that is gone.
 func (d *Demo) skipDead(ctx context.Context) error {
-	id, err := d.find(ctx, func(e map[string]any) bool { return strings.Contains(fmt.Sprint(e["errorMessage"]), "550") }, "events", "ls", "--consumer", "mail", "--status", "failed")
+	id, err := d.find(ctx, func(e map[string]any) bool { return strings.Contains(fmt.Sprint(e["errorMessage"]), "550") }, "events", "ls", "--subscriber", "mail", "--status", "failed")
 	if id == "" {
 		return err
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"jetmesh/internal/compat"
 )
 
 // A LooseEnd is an event or a successful request that the flow's result does not account for. The flow undoes a
@@ -85,7 +83,7 @@ func (t *transition) overflowOfAllowed(l LooseEnd) LooseEnd {
 // notesDropped reports whether dropping an event with AllowMore, but without UndoInLate, may flag the flow.
 func (t *transition) notesDropped() bool {
 	mayBeUndone := t.Cause != nil || !t.State.Finished()
-	return mayBeUndone && !t.def.MayDropAllowed && !compat.FlowDroppedEvents.Old()
+	return mayBeUndone && !t.def.MayDropAllowed
 }
 
 // droppedLike returns the loose end that stands for the dropped events of l's step and type.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/compat"
 	"jetmesh/internal/tenant"
 )
 
@@ -66,7 +65,6 @@ func (t *transition) stepOfEvent() (found *Step, needed bool) {
 		case !t.awaits(s, t.answer()):
 		case t.acceptsAnswer(s), goesOn && s.Answer == nil && (s.Status == StepPending || s.Status == StepWaiting):
 			return s, true
-		case found != nil && s.NotNeeded && compat.FlowPassedStep.Old():
 		case found == nil || found.Status == StepDone || len(found.Had) > 0:
 			found = s
 		}

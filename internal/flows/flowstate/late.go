@@ -1,10 +1,6 @@
 package flowstate
 
-import (
-	"slices"
-
-	"jetmesh/internal/compat"
-)
+import "slices"
 
 // A Reason says why an event or a reply is a loose end. The values are stored, and package flow exports them.
 type Reason string
@@ -89,10 +85,8 @@ func (t *transition) isExpected(l LooseEnd) bool {
 		return false
 	case t.undoesInLate(s):
 		return allowed && t.Cause == nil && (t.State == Done || t.pastNoReturn())
-	case s.NotNeeded:
-		return compat.FlowPassedStep.Old()
 	}
-	return allowed || l.Reason == ReasonSecondEvent && s.Status != StepRefused && compat.FlowSecondEvent.Old()
+	return allowed
 }
 
 // dropExpectedEvents removes the loose ends that came before it was known whether they matter.

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"jetmesh/internal/compat"
 )
 
 // noteNearMiss remembers an ignored event that was probably meant for the flow, so that the flow reports it when it ends.
@@ -22,7 +20,7 @@ func (t *transition) noteNearMiss(s *Step, needed bool) {
 		if needed && !older {
 			t.keepNearMiss(s, event+", which belongs to another tenant")
 		}
-	case s != nil && older && t.m.Kept && !compat.FlowEarlierEvent.Old():
+	case s != nil && older && t.m.Kept:
 		t.keepNearMiss(s, event+", which is older than the flow")
 	case s != nil, older:
 	case t.noteOtherCase(event):

@@ -6,8 +6,6 @@ import (
 	"hash/crc32"
 	"slices"
 	"time"
-
-	"jetmesh/internal/compat"
 )
 
 // A deploy may add a second step of one type, and name only one of these twins. If it names the older one, the new step
@@ -90,9 +88,6 @@ func (t *transition) noteDigests(i int) {
 
 // digest sums up what the step will send and wait for. It ignores errors, which the step reports when it runs.
 func (d *StepDefinition) digest(data json.RawMessage) uint32 {
-	if compat.FlowEarlyCalls.Old() {
-		return 0 // matches no step, so the flow stalls at every added twin
-	}
 	needed := true
 	var until time.Time
 	var payload json.RawMessage

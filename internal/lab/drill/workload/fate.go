@@ -13,7 +13,7 @@ import (
 // The consumers of the drill's events. Each has a subscription with the same name.
 const (
 	Plain   = "drill-plain"   // its handler only writes to the journal
-	Once    = "drill-once"    // its handler inserts a row in the transaction of outbox.Once
+	Once    = "drill-once"    // its handler inserts a row in the transaction of outbox.Handle
 	Ordered = "drill-ordered" // its subscription keeps the order of each aggregate
 
 	Limited  = "drill-limited"  // its subscription has a Limit

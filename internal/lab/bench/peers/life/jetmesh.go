@@ -37,7 +37,7 @@ func (s settings) concurrency() int {
 }
 
 func newOnce(ctx context.Context, on *servers, s settings) (contender, error) {
-	sub := outbox.Once(on.handlers, consumer, eventType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
+	sub := outbox.Handle(outbox.New(on.handlers), mesh.Route[order]{Consumer: consumer, Type: eventType}, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
 		return insertInvoices(ctx, tx, 0, d.Data.Number)
 	})
 	sub.Concurrency = s.concurrency()
@@ -48,7 +48,7 @@ func newTopic(ctx context.Context, on *servers, s settings) (contender, error) {
 	placed := mesh.Topic[order]{Type: eventType, AggregateType: "order"}
 	subs := make([]mesh.Subscription, s.subscribers)
 	for i := range subs {
-		subs[i] = outbox.Subscribe(on.handlers, consumer+strconv.Itoa(i), placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
+		subs[i] = outbox.Handle(outbox.New(on.handlers), placed.Subscriber(consumer+strconv.Itoa(i), mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
 			return insertInvoices(ctx, tx, i, d.Data.Number)
 		})
 		subs[i].Concurrency = s.concurrency()
@@ -80,7 +80,7 @@ func writeOrder(ctx context.Context, tx pgx.Tx, o order) error {
 	if err != nil {
 		return err
 	}
-	_, err = outbox.Write(ctx, tx, mesh.Event{
+	_, err = outbox.New(nil).Write(ctx, tx, mesh.Event{
 		Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: strconv.Itoa(o.Number), Payload: payload,
 	})
 	return err
@@ -138,7 +138,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 		return contender{}, err
 	}
 	commit := func(ctx context.Context, o order) error {
-		return outbox.InTx(ctx, on.writers, func(tx pgx.Tx) error {
+		return outbox.New(on.writers).InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 			if err := insertOrder(ctx, tx, o); err != nil {
 				return err
 			}
