@@ -75,23 +75,8 @@ func (c *AggregateRoot) TakeChanges() (events []mesh.Event, requirements []any) 
 	return events, requirements
 }
 
-// Work is a change of one aggregate. Aggregate and Save are required:
-//
-//	Name      string                                 // names the use case, for operators
-//	ID        string                                 // a repeated ID gets the first outcome, and does not run again
-//	Result    any                                    // a pointer to the value that a repeated ID gets back
-//	Aggregate A
-//	Logic     func(context.Context, A) error         // calls domain methods, before the actions
-//	Rules     func(context.Context, A) error         // returns broken rules, after the actions
-//	Save      func(context.Context, pgx.Tx, A) error // writes the aggregate, and checks its version
-type Work[A Aggregate] = Command[A]
-
-// The struct keeps its old name, because apidiff reports the renaming of a generic type as a breaking change.
-
-// Command is the old name of [Work].
-//
-// Deprecated: use [Work].
-type Command[A Aggregate] struct {
+// Work is a change of one aggregate. Aggregate and Save are required.
+type Work[A Aggregate] struct {
 	// Name identifies the use case, such as place-order. Each name has its own IDs, so after a rename a repeated request
 	// runs again. At most 256 bytes. Default: Config.Name.
 	Name string
@@ -141,32 +126,32 @@ type anyWork interface {
 	check() error
 }
 
-func (c *Command[A]) name() string     { return c.Name }
-func (c *Command[A]) request() request { return request{c.ID, c.Name, c.Result} }
-func (c *Command[A]) aggregate() any   { return c.Aggregate }
-func (c *Command[A]) hasLogic() bool   { return c.Logic != nil }
+func (c *Work[A]) name() string     { return c.Name }
+func (c *Work[A]) request() request { return request{c.ID, c.Name, c.Result} }
+func (c *Work[A]) aggregate() any   { return c.Aggregate }
+func (c *Work[A]) hasLogic() bool   { return c.Logic != nil }
 
-func (c *Command[A]) logic(ctx context.Context) error {
+func (c *Work[A]) logic(ctx context.Context) error {
 	if c.Logic == nil {
 		return nil
 	}
 	return c.Logic(ctx, c.Aggregate)
 }
 
-func (c *Command[A]) rules(ctx context.Context) error {
+func (c *Work[A]) rules(ctx context.Context) error {
 	if c.Rules == nil {
 		return nil
 	}
 	return c.Rules(ctx, c.Aggregate)
 }
 
-func (c *Command[A]) save(ctx context.Context, tx pgx.Tx) error {
+func (c *Work[A]) save(ctx context.Context, tx pgx.Tx) error {
 	return c.Save(ctx, tx, c.Aggregate)
 }
 
-func (c *Command[A]) take() ([]mesh.Event, []any) { return c.Aggregate.TakeChanges() }
+func (c *Work[A]) take() ([]mesh.Event, []any) { return c.Aggregate.TakeChanges() }
 
-func (c *Command[A]) check() error {
+func (c *Work[A]) check() error {
 	if c.Save == nil {
 		return errNoSave
 	}

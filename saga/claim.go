@@ -32,7 +32,7 @@ func (r *Relay) mayHaveWork(ctx context.Context) (due bool) {
 
 // A claim is a saga that a relay has leased for one compensation pass.
 type claim struct {
-	Ref
+	sagaRef
 	name, traceID string
 	age           time.Duration
 	attempts      int // compensation passes so far, including this one

@@ -54,24 +54,19 @@ func payWithoutID(ctx context.Context, x *saga.Executor) error {
 func TestDefaultsMakeAnExecutorWithAPoolDurable(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
-	log, err := saga.NewLog(pool, "")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for name, c := range map[string]struct {
 		cfg     saga.Config
 		durable bool
 	}{
 		"no defaults": {saga.Config{Pool: pool}, false},
 		"pool":        {saga.Config{Defaults: defaults07, Pool: pool}, true},
-		"own log":     {saga.Config{Defaults: defaults07, Pool: pool, Log: log}, true},
 		"no pool":     {saga.Config{Defaults: defaults07, Transactor: withoutDatabase{}}, false},
 	} {
 		if got := quietExecutor(t, c.cfg).Relay() != nil; got != c.durable {
 			t.Errorf("%s: durable is %t, want %t", name, got, c.durable)
 		}
 	}
-	_, err = saga.New(saga.Config{Defaults: mesh.Defaults{Release: "latest"}, Pool: pool})
+	_, err := saga.New(saga.Config{Defaults: mesh.Defaults{Release: "latest"}, Pool: pool})
 	if err == nil || !strings.Contains(err.Error(), `"latest"`) {
 		t.Errorf("got %v, want an error that names the unknown release", err)
 	}

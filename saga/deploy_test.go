@@ -69,10 +69,10 @@ func TestStepFromBeforeTheMigrationForBlankFieldsKeepsItsCheck(t *testing.T) {
 	s := newShop(t)
 	conn := must(pgx.Connect(t.Context(), s.url))
 	defer conn.Close(context.Background())
+	oweUndo(s, "", debitWithMemo{Memo: "text"})
 	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, 37, false); err != nil {
 		t.Fatal(err)
 	}
-	oweUndo(s, "", debitWithMemo{Memo: "text"})
 	if err := outbox.Migrate(t.Context(), conn); err != nil {
 		t.Fatal(err)
 	}

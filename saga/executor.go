@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -53,7 +54,7 @@ type Transactor interface {
 
 // Config configures an [Executor].
 type Config struct {
-	// Defaults is the value that the service has. With a Release, an executor with a Pool and no Log is Durable, so a
+	// Defaults is the value that the service has. With a Release, an executor with a Pool is Durable, so a
 	// process must call [Executor.Run]. Relay.RetryFor is 23 h, the relay's undos leave a part of the Pool to the
 	// application, and the log goes to slog.Default(). Tenant is the default of ContextHeaders.
 	Defaults mesh.Defaults
@@ -83,8 +84,6 @@ type Config struct {
 	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service, Logger and Slog are replaced by
 	// the executor's.
 	Relay RelayConfig
-	// Deprecated: set Durable.
-	Log Log
 	// Name is the default of Work.Name, at most 256 bytes; default "saga".
 	Name string
 	// Instance names this process for operators. Default: host name and process id.
@@ -111,8 +110,10 @@ type Executor struct {
 	box     outbox.Client[pgx.Tx]
 	tx      Transactor
 	actions serviceActions
-	store   *postgresLog // the saga log; nil unless it is in Postgres
-	relay   *Relay       // nil unless the saga log is in Postgres
+	// These three are nil unless the executor is durable. log is store, unless a test has wrapped it.
+	store *postgresLog
+	log   sagaLog
+	relay *Relay
 	metrics
 
 	sizeLimit          atomic.Pointer[sizeLimit]
@@ -125,7 +126,7 @@ func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	inherited, defaultsErr := defaults.Of(cfg.Defaults.Release, cfg.Defaults.Tenant)
 	cfg.Logger = logging.Or(log, inherited.Logger())
-	if inherited.DurableSagas && cfg.Pool != nil && cfg.Log == nil {
+	if inherited.DurableSagas && cfg.Pool != nil {
 		cfg.Durable = true
 	}
 	if inherited.Tenant != "" && len(cfg.ContextHeaders) == 0 {
@@ -152,7 +153,6 @@ func New(cfg Config) (*Executor, error) {
 	}
 	bad(cfg.Pool == nil && cfg.Transactor == nil, "Pool or Transactor is missing")
 	bad(cfg.Durable && cfg.Pool == nil, "Durable needs Pool, for the log")
-	bad(cfg.Durable && cfg.Log != nil, "Durable and Log are both set; remove Log")
 	bad(cfg.Actions != nil && cfg.Registry != nil, "Actions and Registry are both set; use one")
 	bad(cfg.RulesTimeout < 0, "RulesTimeout is negative")
 	bad(cfg.Lease < time.Second, "Lease must be at least 1 s")
@@ -170,18 +170,16 @@ func New(cfg Config) (*Executor, error) {
 	x.actions = actionsOf(x.cfg.Registry, cfg.Service, false)
 	x.actions.nameTimeouts = inherited.Release != ""
 	if cfg.Durable {
-		x.cfg.Log = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
-	}
-	x.store, _ = x.cfg.Log.(*postgresLog)
-	if x.store != nil {
+		x.store = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
+		x.log = x.store
 		var err error
 		if x.relay, err = NewRelay(x.relayConfig()); err != nil {
 			return nil, err
 		}
 		x.relay.purgedService = &x.cfg.Service // even without a name and actions
 		x.relay.actions.nameTimeouts = x.actions.nameTimeouts
-		if pool := x.store.db.Pool; inherited.SharePools && cfg.Relay.Concurrency == 0 {
-			x.relay.share = &consume.ShareGuest{Pool: pool, Connections: int(pool.Stat().MaxConns())}
+		if inherited.SharePools && cfg.Relay.Concurrency == 0 {
+			x.relay.share = &consume.ShareGuest{Pool: cfg.Pool, Connections: int(cfg.Pool.Stat().MaxConns())}
 		}
 	}
 	return x, nil
@@ -189,8 +187,8 @@ func New(cfg Config) (*Executor, error) {
 
 func (x *Executor) relayConfig() RelayConfig {
 	cfg := x.cfg.Relay
-	cfg.Pool = x.store.db.Pool
-	cfg.Schema = x.store.schema
+	cfg.Pool = x.cfg.Pool
+	cfg.Schema = x.cfg.Schema
 	cfg.Registry = x.cfg.Registry
 	cfg.Service = x.cfg.Service
 	cfg.Logger = x.cfg.Logger
@@ -228,7 +226,7 @@ type poolTransactor struct {
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
 	// Not Client.InTx, which would choose a trace id before the first event does.
-	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, func(tx pgx.Tx) error {
+	return outboxaccess.Private.InTx(sibling.OwnTransaction(ctx), t.pool, func(tx pgx.Tx) error {
 		tx.(interface{ KeepOpen() }).KeepOpen()
 		return fn(tx)
 	})

@@ -16,14 +16,11 @@ import (
 func TestClaimFencesTheFormerOwner(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	log, err := saga.NewLog(w.pool, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := w.executor(func(c *saga.Config) { c.Durable = true }).SagaLog()
 	o := w.fail(ok, undoFails)
 	id := query[string](w, `select id::text from mesh.saga where name = $1`, o.ID)
 	for range 2 {
-		former := saga.Ref{ID: id, Epoch: query[int64](w, `select epoch from mesh.saga`)}
+		former := saga.SagaRef{ID: id, Epoch: query[int64](w, `select epoch from mesh.saga`)}
 		w.expire()
 		if s, err := w.relay().RunOnce(t.Context()); err != nil || s.Failed != 1 {
 			t.Fatalf("RunOnce = %+v, %v; want 1 failed pass", s, err)

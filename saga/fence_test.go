@@ -16,13 +16,12 @@ import (
 func TestStaleEpochWritesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	log, err := saga.NewLog(w.pool, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := w.executor(func(c *saga.Config) { c.Durable = true }).SagaLog()
 	ctx := t.Context()
-	h := saga.Header{Ref: saga.Ref{ID: uuid.NewString(), Epoch: 1}, Name: "stale", Owner: "a", TraceID: "t", Lease: time.Minute}
-	step := saga.Step{Seq: 1, Code: "get-thing", Request: []byte(`{}`)}
+	ref := saga.SagaRef{ID: uuid.NewString(), Epoch: 1}
+	h := saga.SagaHeader{Name: "stale", Owner: "a", TraceID: "t", Lease: time.Minute}
+	h.ID, h.Epoch = ref.ID, ref.Epoch
+	step := saga.LoggedStep{Seq: 1, Code: "get-thing", Request: []byte(`{}`)}
 	if err := log.Begin(ctx, h, step); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +36,7 @@ func TestStaleEpochWritesNothing(t *testing.T) {
 	appended := make(chan error, 1)
 	step.Seq = 2
 	go func() {
-		appended <- log.Append(context.Background(), h.Ref, &saga.Done{Seq: 1, State: saga.StepExecuted, Result: []byte(`{}`)}, step)
+		appended <- log.Append(context.Background(), ref, &saga.CallOutcome{Seq: 1, State: saga.StepExecuted, Result: []byte(`{}`)}, step)
 	}()
 	waits := func() bool {
 		return query[bool](w, `select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')`)
@@ -51,17 +50,17 @@ func TestStaleEpochWritesNothing(t *testing.T) {
 	}
 	before := query[string](w, `select string_agg(row(h, s)::text, ' ') from mesh.saga h join mesh.saga_step s on s.saga_id = h.id`)
 	for name, write := range map[string]func() error{
-		"start":  func() error { return log.Start(ctx, h.Ref, 1) },
-		"end":    func() error { return log.End(ctx, h.Ref, 1, saga.StepCompensated, "") },
-		"close":  func() error { return log.Close(ctx, h.Ref, true) },
-		"leave":  func() error { return log.Close(ctx, h.Ref, false) },
-		"extend": func() error { return log.Extend(ctx, h.Ref, time.Hour) },
+		"start":  func() error { return log.Start(ctx, ref, 1) },
+		"end":    func() error { return log.End(ctx, ref, 1, saga.StepCompensated, "") },
+		"close":  func() error { return log.Close(ctx, ref, true) },
+		"leave":  func() error { return log.Close(ctx, ref, false) },
+		"extend": func() error { return log.Extend(ctx, ref, time.Hour) },
 		"decide": func() error {
 			tx, err := w.pool.Begin(ctx)
 			if err != nil {
 				return err
 			}
-			return errors.Join(log.Decide(ctx, tx, h.Ref, &saga.Done{Seq: 1}), tx.Commit(ctx))
+			return errors.Join(log.Decide(ctx, tx, ref, &saga.CallOutcome{Seq: 1}), tx.Commit(ctx))
 		},
 	} {
 		if err := write(); !errors.Is(err, saga.ErrFenced) {

@@ -17,7 +17,7 @@ type sagaRef struct {
 
 // A sagaHeader holds the values for a new saga's row.
 type sagaHeader struct {
-	Ref
+	sagaRef
 	Name    string
 	Owner   string // identifies this execution as the holder of the saga's lease
 	TraceID string
@@ -34,7 +34,7 @@ type loggedStep struct {
 	Request json.RawMessage
 	Result  json.RawMessage // nil if the call's outcome is unknown
 
-	blank []string // the fields that Request omits because they were empty; nil before release 0.6
+	blank []string // the fields that Request omits because they were empty; nil if there are none, or none were recorded
 }
 
 // A callOutcome is the outcome of a step's call. It is logged together with the next write, which saves a commit.

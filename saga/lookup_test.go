@@ -79,14 +79,14 @@ func TestCompensationIsGivenWhatWasPersisted(t *testing.T) {
 func TestSagaAppearsInTracesAndMetrics(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	x, r := w.executor(inMemory, func(c *saga.Config) { c.Log = must(saga.NewLog(w.pool, "")) }), w.relay()
+	x := w.executor(func(c *saga.Config) { c.Durable = true })
 	ctx := mesh.WithTraceID(t.Context(), "trace-7")
 	o := w.order("", ok)
 	if _, err := execute(ctx, x, o); err != nil {
 		t.Fatal(err)
 	}
 	w.fail(undoFails)
-	w.toTheEnd(r)
+	w.toTheEnd(x.Relay())
 	page, err := saga.Operator{DB: w.pool}.List(ctx, saga.Filter{TraceID: "trace-7"}, 0, "")
 	if err != nil || len(page.Items) != 1 || page.Items[0].Name != o.ID {
 		t.Errorf("List = %+v, %v; want only the order's saga", page, err)
@@ -95,7 +95,7 @@ func TestSagaAppearsInTracesAndMetrics(t *testing.T) {
 		t.Errorf("the event has trace id %s, want trace-7", id)
 	}
 	reg := prometheus.NewPedanticRegistry()
-	reg.MustRegister(x.Collector(), r.Collector())
+	reg.MustRegister(x.Collector())
 	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)

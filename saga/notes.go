@@ -6,7 +6,7 @@ import (
 )
 
 // relayNotes are what relays tell operators about a saga that is being undone. They share the column result with the
-// [storedFailure], where programs before 0.6 ignore them.
+// [storedFailure].
 type relayNotes struct {
 	// Retrying is set once RetryFor has applied. sibling.FailingSagaSQL looks for it.
 	Retrying bool `json:"retrying,omitempty"`

@@ -20,10 +20,10 @@ func (o Operator) replayWarning(ctx context.Context, tx pgx.Tx, s *Saga) (string
 	}
 	var now time.Time
 	var stored []byte
-	const selectNotes = `select now(), to_json(s) ->> 'result' from {{schema}}.saga s where id = $1::uuid` // the schema of 0.1 lacks that column
+	const selectNotes = `select now(), result::text from {{schema}}.saga where id = $1::uuid`
 	err := tx.QueryRow(ctx, o.Schema.SQL(selectNotes), s.ID).Scan(&now, &stored)
 	if err != nil {
-		return "", fmt.Errorf("saga: read a saga's age: %w", err)
+		return "", fmt.Errorf("saga: read a saga's age: %w", explainSchema(err))
 	}
 	var notes relayNotes
 	_ = decode(stored, &notes) // most sagas have none

@@ -50,7 +50,7 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 		ctx = travel.Only(ctx, stored.Headers)
 	}
 	w := compensator{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, takenOver: true, exhausted: c.exhausted}
-	failures, err := w.walk(ctx, c.Ref)
+	failures, err := w.walk(ctx, c.sagaRef)
 	if err != nil {
 		if ctx.Err() != nil && !c.exhausted {
 			r.release(c)
@@ -62,7 +62,7 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 	fault("close")
 	switch {
 	case len(failures) == 0:
-		if err = r.log.Close(ctx, c.Ref, true); err == nil {
+		if err = r.log.Close(ctx, c.sagaRef, true); err == nil {
 			s.Compensated++
 			log.Info().Msg("a saga was compensated")
 		}

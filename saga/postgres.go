@@ -23,21 +23,11 @@ type postgresLog struct {
 
 const beginSaga = `
 with h as (
-	insert into {{schema}}.saga (id, name, owner, trace_id, due_at) values ($1::uuid, $2, $3, $4, now() + $5::interval) returning id
-)`
-
-// The schema of release 0.1 lacks the column result, so only a saga with headers names it.
-const beginSagaWithHeaders = `
-with h as (
 	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, result) values ($1::uuid, $2, $3, $4, now() + $5::interval, $6::json) returning id
 )`
 
 func (p *postgresLog) Begin(ctx context.Context, h sagaHeader, first loggedStep) error {
-	args := []any{h.ID, h.Name, h.Owner, h.TraceID, h.Lease}
-	if h.undoState != "" {
-		return p.insertStep(ctx, "begin a saga", first, beginSagaWithHeaders, append(args, h.undoState)...)
-	}
-	return p.insertStep(ctx, "begin a saga", first, beginSaga, args...)
+	return p.insertStep(ctx, "begin a saga", first, beginSaga, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, nullIfEmpty(h.undoState))
 }
 
 // The share lock makes an append wait for a relay's uncommitted claim, so that it sees the new epoch.
@@ -52,25 +42,14 @@ func (p *postgresLog) Append(ctx context.Context, ref sagaRef, before *callOutco
 	return p.insertStep(ctx, "append a step", next, appendStep, ref.ID, ref.Epoch, before.State, nullableJSON(before.Result), nullIfEmpty(before.Error), before.Seq)
 }
 
-const (
-	insertStep = `
-insert into {{schema}}.saga_step (saga_id, state, seq, code, request) select id, 'PENDING', $%d::int, $%d::text, $%d::json from h`
-	insertStepWithBlank = `
-insert into {{schema}}.saga_step (saga_id, state, seq, code, request, blank) select id, 'PENDING', $%d::int, $%d::text, $%d::json, $%d::text[] from h`
-)
+const insertStep = `
+insert into {{schema}}.saga_step (saga_id, state, seq, code, request, blank)
+select id, 'PENDING', $%d::int, $%d::text, $%d::json, nullif($%d::text[], '{}') from h`
 
-// insertStep adds a step to the saga that the clause with selects as h. Sagas also run on a schema that lacks the column
-// blank, so only a step with blank fields tries it.
+// insertStep adds a step to the saga that the clause with selects as h.
 func (p *postgresLog) insertStep(ctx context.Context, what string, s loggedStep, with string, args ...any) error {
 	n := len(args)
-	args = append(args, s.Seq, s.Code, nullableJSON(s.Request))
-	if len(s.blank) > 0 {
-		err := p.execFenced(ctx, what, with+fmt.Sprintf(insertStepWithBlank, n+1, n+2, n+3, n+4), append(args, s.blank)...)
-		if !notMigrated(err) {
-			return err
-		}
-	}
-	return p.execFenced(ctx, what, with+fmt.Sprintf(insertStep, n+1, n+2, n+3), args...)
+	return p.execFenced(ctx, what, with+fmt.Sprintf(insertStep, n+1, n+2, n+3, n+4), append(args, s.Seq, s.Code, nullableJSON(s.Request), s.blank)...)
 }
 
 const commitSaga = `
@@ -128,12 +107,7 @@ func (p *postgresLog) Settle(ctx context.Context, h sagaHeader, last *callOutcom
 	return s, nil
 }
 
-// selectSteps also works before the migration that adds the column blank. If saga_step has no such column, Postgres takes
-// blank from the subquery absent, where it is null.
-const selectSteps = `
-select s.* from (select null::text[] as blank) absent, lateral (
-	select seq, code, state, request::text, result::text, blank from {{schema}}.saga_step where saga_id = $1::uuid
-) s order by seq`
+const selectSteps = `select seq, code, state, request::text, result::text, blank from {{schema}}.saga_step where saga_id = $1::uuid order by seq`
 
 func (p *postgresLog) Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error) {
 	rows, err := p.db.Query(ctx, p.schema.SQL(selectSteps), ref.ID)

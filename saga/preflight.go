@@ -157,7 +157,7 @@ func (x *Executor) checkEvent(ctx context.Context, e mesh.Event) error {
 // checkDatabase verifies that the saga log and the business transactions use the same database, because the transaction
 // must update the saga's row. It caches the first success.
 func (x *Executor) checkDatabase(ctx context.Context) error {
-	if x.store == nil || x.sameDatabase.Load() || x.cfg.Transactor == nil && x.store.db.Pool == x.cfg.Pool {
+	if x.store == nil || x.sameDatabase.Load() || x.cfg.Transactor == nil {
 		return nil
 	}
 	var log, business struct {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -97,21 +98,16 @@ func TestLogInAnotherDatabaseIsRefusedBeforeTheFirstCall(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	other := pgtest.Pool(t, serviceDatabase)
-	for name, change := range map[string]func(*saga.Config){
-		"Log": func(c *saga.Config) {
-			c.Durable = false
-			c.Log = must(saga.NewLog(other, ""))
-		},
-		"Transactor": func(c *saga.Config) {
-			c.Transactor = transactor(func(ctx context.Context, fn func(pgx.Tx) error) error { return pgx.BeginFunc(ctx, other, fn) })
-		},
-	} {
-		x := s.executor(change)
-		expectError(t, name, x.Check(t.Context()), "different databases")
-		expectError(t, name, saga.Execute(t.Context(), x, s.order("", ok).command()), "different databases")
-		s.expectCalls(name, 0, 0)
+	transactionsOn := func(pool *pgxpool.Pool) *saga.Executor {
+		return s.executor(func(c *saga.Config) {
+			c.Transactor = transactor(func(ctx context.Context, fn func(pgx.Tx) error) error { return pgx.BeginFunc(ctx, pool, fn) })
+		})
 	}
-	x := s.executor(inMemory, func(c *saga.Config) { c.Log = must(saga.NewLog(s.connect(s.url), "")) })
+	x := transactionsOn(other)
+	expectError(t, "Check", x.Check(t.Context()), "different databases")
+	expectError(t, "Execute", saga.Execute(t.Context(), x, s.order("", ok).command()), "different databases")
+	s.expectCalls("another database", 0, 0)
+	x = transactionsOn(s.connect(s.url))
 	if err := saga.Execute(t.Context(), x, s.order("", ok).command()); err != nil {
 		t.Errorf("a second pool on the same database: %v", err)
 	}

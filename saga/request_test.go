@@ -128,14 +128,15 @@ func TestStoredSagasAndGrantsSurviveTheMigrationForRequests(t *testing.T) {
 	s := newShop(t)
 	conn := must(pgx.Connect(t.Context(), s.url))
 	defer conn.Close(context.Background())
+	o := s.order("rule", undoFails)
+	expectError(t, "without an ID", saga.Execute(t.Context(), s.executor(), o.command()), "the relay continues")
+	before := s.detail(o)
 	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, 3, false); err != nil {
 		t.Fatal(err)
 	}
 	s.exec(`grant select, insert, update on mesh.saga to public`)
-	o := s.order("rule", undoFails)
-	expectError(t, "without an ID", saga.Execute(t.Context(), s.executor(), o.command()), "the relay continues")
 	expectError(t, "with an ID", saga.Execute(t.Context(), s.executor(), s.request("a", "", ok)), "jetmesh migrate up")
-	before := s.detail(o)
+	expectError(t, "without an ID", saga.Execute(t.Context(), s.executor(), s.order("", ok).command()), "jetmesh migrate up")
 	if err := outbox.Migrate(t.Context(), conn); err != nil {
 		t.Fatal(err)
 	}

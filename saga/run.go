@@ -59,7 +59,7 @@ func (r *run) run(ctx context.Context) (err error) {
 }
 
 // hasDurableSteps reports whether a durable log holds steps of the saga.
-func (r *run) hasDurableSteps() bool { return r.x.cfg.Log != nil && r.loggedSteps > 0 }
+func (r *run) hasDurableSteps() bool { return r.x.log != nil && r.loggedSteps > 0 }
 
 func (r *run) execute(ctx context.Context) (err error) {
 	if err := r.logic(ctx); err != nil {
@@ -160,7 +160,7 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	var traced mesh.Event
 	traced.Trace(ctx)
 	r.header = sagaHeader{
-		Ref: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
+		sagaRef: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
 	travel.List(r.x.cfg.ContextHeaders).Fill(ctx, &traced)
@@ -171,7 +171,7 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	}
 	ctx = mesh.WithTraceID(ctx, traced.TraceID)
 	r.logger = r.x.cfg.Logger.With().Ctx(ctx).Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
-	r.log = r.x.cfg.Log
+	r.log = r.x.log
 	if r.log == nil {
 		r.log = new(memoryLog)
 	}
@@ -187,7 +187,7 @@ func (r *run) forward(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	ctx, stop := keepLease(ctx, r.log, r.header.Ref, r.header.Lease)
+	ctx, stop := keepLease(ctx, r.log, r.header.sagaRef, r.header.Lease)
 	defer stop()
 	// Apply and Rules run in the caller's goroutine and cannot be abandoned. If they hang, cancelling ctx stops the
 	// lease renewal, so that a relay can take over.
@@ -242,13 +242,13 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 		return nil, loggedStep{}, err
 	}
 	next := loggedStep{Seq: r.loggedSteps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
-	if r.x.cfg.Log != nil {
+	if r.x.log != nil {
 		next.blank = shape.DriftOf(act.requestShape, request).Missing
 	}
 	fault("append")
 	switch {
 	case r.loggedSteps > 0:
-		err = r.log.Append(ctx, r.header.Ref, r.lastCall, next)
+		err = r.log.Append(ctx, r.header.sagaRef, r.lastCall, next)
 	case r.request.id != "":
 		err = r.beginRequest(ctx, next)
 	default:

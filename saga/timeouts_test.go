@@ -238,17 +238,11 @@ func TestStepsLeftAtRollbackTimeoutAreStillUndone(t *testing.T) {
 	}
 }
 
-// lossyLog writes an appended step, and loses the answer.
-type lossyLog struct{ saga.Log }
-
-func (l lossyLog) Append(ctx context.Context, ref saga.Ref, before *saga.Done, next saga.Step) error {
-	return errors.Join(l.Log.Append(ctx, ref, before, next), errAway)
-}
-
 func TestLoggedStepThatWasNeverCalledIsNotCompensated(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	x := s.executor(inMemory, func(c *saga.Config) { c.Log = lossyLog{must(saga.NewLog(s.pool, ""))} })
+	x := s.executor()
+	x.LoseAppendAnswers(errAway)
 	o := s.order("", ok, undoFails)
 	err := saga.Execute(t.Context(), x, o.command())
 	if d := s.detail(o); told(err) != toldOriginal || d.Outcome != saga.OutcomeCompensated || d.StepList[1].State != saga.StepNotApplied {

@@ -56,7 +56,7 @@ func (r *run) commit(ctx context.Context) error {
 	if err != nil && r.inDoubt && !r.hasDurableSteps() && r.rolledBack(ctx, err) {
 		r.inDoubt = false
 	}
-	if failure == errSaveEnded && r.x.cfg.Log == nil { // only a saga log tells COMMIT from ROLLBACK
+	if failure == errSaveEnded && r.x.log == nil { // only a saga log tells COMMIT from ROLLBACK
 		r.inDoubt = true
 	}
 	return err
@@ -85,7 +85,7 @@ func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach
 func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 	switch {
 	case r.loggedSteps > 0:
-		if err := r.log.Decide(ctx, tx, r.header.Ref, r.lastCall); err != nil {
+		if err := r.log.Decide(ctx, tx, r.header.sagaRef, r.lastCall); err != nil {
 			return err
 		}
 		fault("decided")

@@ -10,10 +10,10 @@ import (
 // undo handles a failed saga: it first settles whether the saga committed after all, and if not, compensates its steps.
 // It returns the error for Execute's caller.
 func (r *run) undo(ctx context.Context, cause error) error {
-	if r.x.cfg.Log == nil && r.inDoubt {
+	if r.x.log == nil && r.inDoubt {
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
 	}
-	if r.loggedSteps == 0 && r.x.cfg.Log == nil {
+	if r.loggedSteps == 0 && r.x.log == nil {
 		return cause
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.RollbackTimeout)
@@ -66,7 +66,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 }
 
 func (r *run) compensationError(cause error, failed ...error) error {
-	return &CompensationError{Saga: r.header.ID, Cause: cause, Failed: failed, Relay: r.x.cfg.Log != nil}
+	return &CompensationError{Saga: r.header.ID, Cause: cause, Failed: failed, Relay: r.x.log != nil}
 }
 
 // settle aborts the saga unless it has committed, retrying for up to SettleTimeout. If the business transaction is

@@ -179,7 +179,7 @@ func TestUnitFindsItsIDUnderTheNameOfTheWorkThatHasIt(t *testing.T) {
 	}
 	s.expectCalls("a repeat of the same unit", 1, 0)
 	if name := query[string](s.world, `select name from mesh.saga where request_id = 'b'`); name != "touch" {
-		t.Errorf("the ID is stored under %q, where release 0.4 does not look", name)
+		t.Errorf("the ID is stored under %q, want the name of the first work", name)
 	}
 	expectError(t, "another work", afterTouch(work("rent", "b", locker{1})), "first to its Unit")
 }

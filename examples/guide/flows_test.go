@@ -143,7 +143,7 @@ func TestRunningFlowsOutlastTheStepsThatChangeARequest(t *testing.T) {
 	s.Settle()
 	later := tomorrow.Add(time.Hour)
 	if err := MoveAppointment(t.Context(), s.box, "A-2", later); !errors.Is(err, flow.ErrNewerData) {
-		t.Errorf("an old process got %v, want ErrNewerData", err)
+		t.Errorf("the earlier definition got %v, want ErrNewerData", err)
 	}
 	s.check(s.box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
 		return flow.New(s.box, AppointmentV2).Update(ctx, tx, "A-2", func(v *Visit) { v.At = later })

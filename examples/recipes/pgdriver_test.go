@@ -158,17 +158,18 @@ func TestPgdriverEndsNoFlowWhoseDoneIgnoresAnError(t *testing.T) {
 	env, db := withPgdriver(t)
 	exec(t, env.Pool, `insert into orders values ('known', 'bob', 1)`)
 	def := flow.Definition[int]{Name: "order", MaxAttempts: 1, Steps: []flow.Step[int]{flow.Ask(charge, func(n int) int { return n }).Within(time.Hour)}}
-	def.DoneSQL = func(ctx context.Context, tx *sql.Tx, _ flow.Flow[int]) error {
+	orders := flow.New(outbox.NewSQL(db), def)
+	orders.Done = func(ctx context.Context, tx *sql.Tx, _ flow.Flow[int]) error {
 		_ = insertOrder(ctx, tx, "known")
 		return nil
 	}
-	env.Handle(flow.New(outbox.NewSQL(db), def).Subscription(), flow.Handle(outbox.NewSQL(db), charge, func(context.Context, *sql.Tx, mesh.Delivery[int]) (int, error) { return 1, nil }))
+	env.Handle(orders.Subscription(), flow.Handle(outbox.NewSQL(db), charge, func(context.Context, *sql.Tx, mesh.Delivery[int]) (int, error) { return 1, nil }))
 	tx, err := db.Begin()
 	check(t, err)
 	defer tx.Rollback()
 	check(t, errors.Join(flow.New(outbox.NewSQL(nil), def).Start(t.Context(), tx, "a", 1), tx.Commit()))
 	env.Settle()
-	if f, err := flow.GetSQL(t.Context(), db, def, "a"); err != nil || f.State != flow.Dead {
+	if f, err := orders.Get(t.Context(), "a"); err != nil || f.State != flow.Dead {
 		t.Errorf("the flow is %s, error %v; want it dead", f.State, err)
 	}
 }

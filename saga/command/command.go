@@ -55,8 +55,8 @@ type Command struct {
 	// MaxAttempts is how often the handler may fail before the command is exhausted; default 10, at most 1000. Enqueuing
 	// moves the value to MaxRetries. If it is set, [ExecutorConfig].RetryFor does not apply.
 	MaxAttempts int `json:"-"`
-	// MaxRetries is the older name of MaxAttempts, and also counts the first attempt. It is the field in which a stored
-	// command has its limit. [mesh.NoRetries] is stored as 1.
+	// MaxRetries is the field in which a stored command has its limit. Like MaxAttempts, it counts the first attempt.
+	// [mesh.NoRetries] is stored as 1.
 	MaxRetries int `json:"maxRetries"`
 	// NotBefore delays the command: it stays pending until the first sweep after this time, by the NATS server's clock.
 	// An operator's decision ends the delay.

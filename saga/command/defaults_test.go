@@ -145,7 +145,7 @@ func TestDefaultsAddABridgeButNoProcess(t *testing.T) {
 			if got := subview.ProcessesBySubscription(processes); len(got["mail"]) != 1 || len(got[command.BridgeConsumer]) != c.bridges {
 				t.Errorf("%s: got %+v, want mail and %d bridges", prefix, got, c.bridges)
 			}
-			if got := subview.ProcessesByService(processes, nil, m.Now()); len(got) != 1 || len(got["billing"]) != 1 {
+			if got := subview.ServiceProcesses(processes, m.Now()); len(got) != 1 || len(got["billing"]) != 1 {
 				t.Errorf("%s: got %+v, want one process of billing", prefix, got)
 			}
 			for _, p := range processes {

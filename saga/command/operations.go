@@ -98,8 +98,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			return Enqueued{}, err
 		}
 		reachFaultPoint("stored")
-		// Do not wake executors yet: one of release 0.1 would run the command at once.
-		if cmd.NotBefore.After(at) {
+		if cmd.NotBefore.After(at) { // a sweep wakes the executors when it is due
 			return Enqueued{Command: cmd, Revision: revision}, nil
 		}
 		return Enqueued{Command: cmd, Revision: revision}, operatorErrorOnly(s.publishHint(ctx, cmd.Consumer, cmd.Type, cmd.ID))

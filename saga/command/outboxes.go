@@ -23,11 +23,9 @@ import (
 
 // A command that was written in a transaction has a row in an outbox, which recreates the command if JetStream's store
 // is lost. So the outbox must learn when the command has settled. The sweeps report this, because they see every write:
-// including those of operators (who may not publish outcomes), of executors that were killed right afterwards, and of
-// processes of release 0.1.
+// including those of operators (who may not publish outcomes), and of executors that were killed right afterwards.
 
-// outboxesKey is the entry of Command.Headers that stores the command's outboxes. A JSON field would not work:
-// processes of release 0.1 drop unknown fields, but keep headers.
+// outboxesKey is the entry of Command.Headers that stores the command's outboxes. The name is stored.
 const outboxesKey = "jetmesh.outboxes"
 
 // withOutboxes returns headers with the list of outboxes replaced. It does not modify its argument.

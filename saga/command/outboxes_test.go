@@ -140,8 +140,8 @@ func TestLostStoreLosesNoCommandAndRepeatsNone(t *testing.T) {
 var fieldsOfTheFirstRelease = strings.Fields(`id consumer commandType aggregateType aggregateId idempotencyKey payload contentType headers traceId traceParent traceState maxRetries status retryCount retriesBefore
 	exhausted nextRetryAt errorCode errorMessage epoch lockedBy lockedAt leaseUntil lost attempts decidedBy reason decisionId createdAt updatedAt settledAt expiresAt`)
 
-// Executors of release 0.1 know nothing of outboxes: they write a document anew with the fields that they know, and two headers.
-func TestEndThatAnExecutorOfTheFirstReleaseStoresIsTold(t *testing.T) {
+// A document that release 0.1 stored has only these fields, and no header that lists its outboxes.
+func TestEndThatIsStoredWithoutTheHeaderOfOutboxesIsTold(t *testing.T) {
 	t.Parallel()
 	e, db := withDatabase(t)
 	db.Handle(command.Bridge(e.Commands))

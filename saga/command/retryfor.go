@@ -8,7 +8,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// hasOwnLimit reports whether the writer set the command's MaxAttempts. Releases before 0.6 drop MaxRetriesGiven, but
+// hasOwnLimit reports whether the writer set the command's MaxAttempts. A document may lack MaxRetriesGiven, but
 // any limit other than the default must come from the writer.
 func (c *Command) hasOwnLimit() bool { return c.MaxRetriesGiven || c.MaxRetries != mesh.MaxRetries(0) }
 

@@ -16,8 +16,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// rewriteAsOldRelease drops the fields that a program of 0.5 does not know, as each of its writes does.
-func (e *env) rewriteAsOldRelease(id string) {
+// dropMaxRetriesGiven stores a command without that field.
+func (e *env) dropMaxRetriesGiven(id string) {
 	e.t.Helper()
 	c := e.get(id)
 	c.MaxRetriesGiven = false
@@ -48,7 +48,7 @@ func TestRetryForOutlastsAnOutage(t *testing.T) {
 			enqueue("released", "ok", 0):    10,
 		}
 		old := enqueue("payment", "ok", 3)
-		e.rewriteAsOldRelease(old)
+		e.dropMaxRetriesGiven(old)
 		exhaustedAfter[old] = 3
 		var mended atomic.Bool
 		handle := func(_ context.Context, d command.Delivery[does]) error {

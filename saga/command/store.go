@@ -53,7 +53,7 @@ const writeTimeout = 2 * time.Second
 //
 // hdrIndex lets a sweep work without reading the body. It holds status, consumer, type, epoch and the due time in
 // nanoseconds. hdrWrite is a unique id, by which a writer recognises its own write after a lost reply. hdrOutboxes
-// lists the command's outboxes. Processes of release 0.1 omit that header; the list is then only in the body.
+// lists the command's outboxes. In a document without that header, the list is only in the body.
 const (
 	hdrIndex    = "mesh-command"
 	hdrWrite    = "mesh-write"

@@ -78,7 +78,7 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	oldest, latest := slices.Index(revisions, slices.Min(revisions)), slices.Index(revisions, slices.Max(revisions))
 	first := e.get(command.CommandID(large(oldest).IdempotencyKey))
 
-	e.resize(1) // as release 0.1 left it
+	e.resize(1) // full, and nothing is trimmed yet
 	full := e.used()
 	e.run("sweeper", command.Sweeper{Mesh: e.m, Interval: 10 * time.Millisecond, Logger: e.log}.Run)
 	meshtest.Await(t, "room", func() bool { return e.used() < full/2 })
@@ -86,7 +86,7 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	if left.Payload != nil || left.Attempts != nil {
 		t.Fatalf("the oldest is whole: %+v", left)
 	}
-	var known struct{ ID, Status string } // to programs of release 0.1
+	var known struct{ ID, Status string }
 	if msg, err := e.bucket().GetLastMsgForSubject(t.Context(), "$KV.mesh-commands."+first.ID); err != nil || json.Unmarshal(msg.Data, &known) != nil || known.ID != first.ID || known.Status != command.StatusSucceeded {
 		t.Errorf("the oldest is stored as %+v, %v", msg, err)
 	} else if len(msg.Data) > 200 {

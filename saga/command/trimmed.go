@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// trimmedDocument is the stored form of a succeeded command after a [trimmer] has reduced it. Processes of release
-// 0.1 read only its id and status, which tell them that the command is done.
+// trimmedDocument is the stored form of a succeeded command after a [trimmer] has reduced it. Its id and status
+// have the same names as in a whole document.
 type trimmedDocument struct {
 	ID     string        `json:"id"`
 	Status string        `json:"status"`

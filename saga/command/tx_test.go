@@ -28,7 +28,7 @@ func withDatabase(t *testing.T) (*env, *meshtest.Env) {
 func (e *env) enqueueTx(db *meshtest.Env, c command.Command) (got command.Enqueued) {
 	e.t.Helper()
 	err := pgx.BeginFunc(e.t.Context(), db.Pool, func(tx pgx.Tx) (err error) {
-		got, err = command.EnqueueTx(e.t.Context(), tx, c)
+		got, err = command.Write(e.t.Context(), outbox.New(nil), tx, c)
 		return err
 	})
 	if err != nil {
@@ -55,7 +55,7 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := command.EnqueueTx(ctx, tx, keyed("rolled-back")); err != nil {
+	if _, err := command.Write(ctx, outbox.New(nil), tx, keyed("rolled-back")); err != nil {
 		t.Fatal(err)
 	}
 	if err := tx.Rollback(ctx); err != nil {
@@ -65,7 +65,7 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 	if tx, err = db.Pool.Begin(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "a.b", Type: "refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")}); !slices.Equal(fields(err), []string{"consumer"}) {
+	if _, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "a.b", Type: "refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")}); !slices.Equal(fields(err), []string{"consumer"}) {
 		t.Errorf("got %v, want a FieldError for consumer", err)
 	}
 	// An event of the same action has the same key.
@@ -74,16 +74,16 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 	if w, err := outbox.New(nil).Write(ctx, tx, event); err != nil || w[0].Existed {
 		t.Fatalf("Write = %+v, %v; want a new event", w, err)
 	}
-	first, err := command.EnqueueTx(ctx, tx, c)
+	first, err := command.Write(ctx, outbox.New(nil), tx, c)
 	if err != nil || first.Existed || first.Command.ID != command.CommandID("committed") || first.Command.TraceID != "trace-1" || first.Command.Status != command.StatusPending {
-		t.Fatalf("EnqueueTx = %+v, %v; want a new pending command with the key's id and trace trace-1", first, err)
+		t.Fatalf("Write = %+v, %v; want a new pending command with the key's id and trace trace-1", first, err)
 	}
-	if again, err := command.EnqueueTx(ctx, tx, c); err != nil || !again.Existed || again.Differs {
-		t.Errorf("second EnqueueTx = %+v, %v; want Existed without Differs", again, err)
+	if again, err := command.Write(ctx, outbox.New(nil), tx, c); err != nil || !again.Existed || again.Differs {
+		t.Errorf("second Write = %+v, %v; want Existed without Differs", again, err)
 	}
 	other := c
 	other.Payload = []byte(`{"cents": 1}`)
-	if again, err := command.EnqueueTx(ctx, tx, other); err != nil || !again.Existed || !again.Differs || string(again.Command.Payload) != string(c.Payload) {
+	if again, err := command.Write(ctx, outbox.New(nil), tx, other); err != nil || !again.Existed || !again.Differs || string(again.Command.Payload) != string(c.Payload) {
 		t.Errorf("with another payload: %+v, %v", again, err)
 	}
 	if _, _, err := e.Get(ctx, first.Command.ID); !errors.Is(err, command.ErrNotFound) {

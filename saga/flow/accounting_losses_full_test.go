@@ -81,7 +81,7 @@ func startAndFinish[Before, After any](w *world, data Before, want string) {
 // holding runs a bank that holds each charge until a person answers.
 func (w *world) holding(def flow.Definition[order], id string) flow.Caller {
 	callers := make(chan flow.Caller, 1)
-	w.Handle(def.Subscription(w.Pool), w.participants()[2], charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
+	w.Handle(w.runner(def).Subscription(), w.participants()[2], flow.Handle(outbox.New(w.Pool), charge, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
 		c, _ := flow.CallerOf(d)
 		callers <- c
 		return "", errors.Join(effect(ctx, tx, id, "hold"), flow.ErrReplyLater)
@@ -128,7 +128,7 @@ func TestUndoWaitsForAnOpenAnswerAndNoRefusalFollowsAReply(t *testing.T) {
 
 func TestLateEventFlagsTheFlowUntilAnOperatorResolvesIt(t *testing.T) {
 	w, def := newWorld(t), define(flow.Ask(charge, itemOf), shippedStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.start(def, "A", "book")
 	w.start(def, "B", "book")
 	w.publish(shipped.New("B", parcel{"T"})) // it is kept, and the flow never gets to it
@@ -176,7 +176,7 @@ func TestLateIsCalledOnceForEachEventAndRetried(t *testing.T) {
 
 func TestSuccessOfARefusedStepIsUndone(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	w.start(def, "A", "dear")
 	key := w.await("A", "undone").Steps[0].Key
 	w.exec(`delete from mesh.barrier`) // a restored participant, which now accepts the request
@@ -188,7 +188,7 @@ func TestSuccessOfARefusedStepIsUndone(t *testing.T) {
 
 func TestFlowTakesOnlyItsOwnEventsAndEachOnce(t *testing.T) {
 	w, def := newWorld(t), define(shippedStep, shippedStep.Named("again"))
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.start(def, "other", "book")
 	w.publish(shipped.New("A", parcel{"before"}))
 	w.start(def, "A", "book")
@@ -209,7 +209,7 @@ func TestFlowTakesOnlyItsOwnEventsAndEachOnce(t *testing.T) {
 
 func TestEventThatCommitsWhileStartIsOpenCounts(t *testing.T) {
 	w, def := newWorld(t), define(shippedStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.check(w.inTx(func(tx pgx.Tx) error {
 		w.check(w.runner(def).Start(t.Context(), tx, "A", order{}))
 		for _, id := range []string{"A", "B", "C"} {
@@ -233,7 +233,7 @@ func TestRetryGetsTheAnswerAgain(t *testing.T) {
 		_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Skip(t.Context(), query[string](w, `select id::text from `+answers), outbox.Action{})
 		w.check(err)
 	}
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.act("A", flowstate.ActionRetry)
 	w.act("B", flowstate.ActionRetry)
 	w.await("A", "done")
@@ -253,7 +253,7 @@ func TestFieldThatIsRenamedWhileEmptyIsNoticed(t *testing.T) {
 	t.Run("omitted", func(t *testing.T) { quoteByTheOldName[omitted](newWorld(t)) })
 }
 
-// quoteByTheOldName lets an old process fill in the price of a flow that a new one starts and ends.
+// quoteByTheOldName lets the earlier code fill in the price of a flow that the later code starts and ends.
 func quoteByTheOldName[New any](w *world) {
 	type old struct{ Cents int }
 	box := outbox.New(w.Pool)
@@ -296,7 +296,7 @@ func TestEffectThatTheFlowHasNotSettledIsFlagged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, def := newWorld(t), define(reserveStep, flow.Ask(charge, itemOf))
-			w.Handle(def.Subscription(w.Pool))
+			w.Handle(w.runner(def).Subscription())
 			w.start(def, "A", "book")
 			key := w.row("A").ID + "/2"
 			if name == "it came before the request" { // as after a failover

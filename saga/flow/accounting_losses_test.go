@@ -21,7 +21,7 @@ func (w *world) awaitRows(from string, want int) {
 
 func TestFlowsOfAFailoverAreNamedAndMended(t *testing.T) {
 	w, def := newWorld(t), define(reserveStep, chargeStep)
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	for id, item := range map[string]string{"before": "book", "A": "book", "B": "dear"} {
 		w.start(def, id, item)
 	}
@@ -46,7 +46,7 @@ func TestFlowsOfAFailoverAreNamedAndMended(t *testing.T) {
 
 func TestSuccessWithoutAFlowLeavesAFlaggedRecord(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	id := uuid.NewString()
 	w.deliver(answer("A", flowstate.TypeReplied, id+"/1", `"R"`))
 	if r := w.await(id, "resolved mismatch"); !strings.Contains(r.Error, "for A,") {

@@ -25,7 +25,7 @@ var signUp = mesh.Route[flow.None]{Consumer: "accounts", Type: "signed.up"}
 
 // lagging runs the flows as if they had been subscribed for a week, and a handler of sign-ups that starts them.
 func (w *world) lagging(def flow.Definition[order]) {
-	w.Handle(def.Subscription(w.Pool), outbox.Handle(outbox.New(w.Pool), signUp, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[flow.None]) error {
+	w.Handle(w.runner(def).Subscription(), outbox.Handle(outbox.New(w.Pool), signUp, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[flow.None]) error {
 		return w.runner(def).Start(ctx, tx, d.AggregateID, order{})
 	}))
 	w.awaitRows("mesh.topic_subscriber", 1)
@@ -65,7 +65,7 @@ func TestFlowOfALaggingHandlerGetsTheEventsSinceItsCause(t *testing.T) {
 func TestTimeoutFlagsAFlowWhoseEventsNobodyHasKept(t *testing.T) {
 	for name, gap := range map[string]string{
 		"the handler subscribed later": `update mesh.topic_subscriber set start_at = now() - interval '1 hour'`,
-		"release 0.4 has dropped some": `insert into mesh.flow_dropped values ('order', 'shipped', 3, 1, now() - interval '1 hour')`,
+		"some were dropped at once":    `insert into mesh.flow_dropped values ('order', 'shipped', 3, 1, now() - interval '1 hour')`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -134,7 +134,7 @@ func TestCauseOfAFlowIsNotItsAwaitedEvent(t *testing.T) {
 
 func TestStartAboveReadCommittedGetsAnEventThatItCannotSee(t *testing.T) {
 	w, def := newWorld(t), define(shippedStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.check(pgx.BeginTxFunc(t.Context(), w.Pool, pgx.TxOptions{IsoLevel: pgx.Serializable}, func(tx pgx.Tx) error {
 		w.check(w.runner(def).Start(t.Context(), tx, "A", order{}))
 		w.publish(shipped.New("A", parcel{"T"}))
@@ -148,7 +148,7 @@ func TestRelayPurgesAndCountsTheEventsThatFoundNoFlow(t *testing.T) {
 	env := meshtest.New(t)
 	env.Tuning.PurgeInterval = 50 * time.Millisecond
 	w := worldOn(t, env)
-	w.Handle(define(shippedStep).Subscription(w.Pool))
+	w.Handle(w.runner(define(shippedStep)).Subscription())
 	w.shippedBeforeItsFlow("young", 23*time.Hour)
 	w.exec(`insert into mesh.flow_kept (event_id, committed_by, aggregate_id, definition, kind, event_type)
 		select gen_random_uuid(), now() - interval '26 hours', n::text, 'order', case when n <= 2500 then 'flow.kept' else 'purged' end, 'shipped'
@@ -166,7 +166,7 @@ func TestOnlyALostFlowPassesItsKeysOn(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	values, err := defaults.Of("0.7", "")
 	w.check(err)
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	run := func(cause lineage.Origin) {
 		ctx := lineage.Handling(defaults.With(t.Context(), values), lineage.Cause{ID: cause.ID}, cause)
 		w.check(w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(ctx, tx, "A", order{}) }))
@@ -217,7 +217,7 @@ func TestFlowThatAnotherFlowStartsKeepsItsKeys(t *testing.T) {
 	parent.Done = func(ctx context.Context, tx pgx.Tx, _ flow.Flow[order]) error { return start(ctx, tx, "by Done") }
 	w.check(w.inTx(func(tx pgx.Tx) error { return parent.Start(t.Context(), tx, "P", order{}) }))
 	w.exec(`create table backup as table mesh.flow`)
-	w.Handle(parent.Subscription(), charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[item]) (string, error) {
+	w.Handle(parent.Subscription(), flow.Handle(outbox.New(w.Pool), charge, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[item]) (string, error) {
 		return "R", start(ctx, tx, "by a participant")
 	}))
 	ids := func() [2]string {

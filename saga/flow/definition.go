@@ -2,20 +2,15 @@ package flow
 
 import (
 	"cmp"
-	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/outbox"
 	"jetmesh/saga"
 )
 
@@ -43,8 +38,7 @@ type Definition[S any] struct {
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
 	// Version is the version of S, and is stored with the data. Raise it when a field changes its name, type or meaning.
-	// Code with a lower version, as after a rollback, leaves such a flow waiting for newer code. Every program that handles
-	// or reads the flows needs release 0.6 before you set it.
+	// Code with a lower version, as after a rollback, leaves such a flow waiting for newer code.
 	Version int
 	// Upgrade makes an S from the data of an earlier Version; from is 0 for a flow that was stored without one. The
 	// result is stored when the flow next moves on. Without Upgrade such a flow stalls. It may run more than once for
@@ -56,13 +50,6 @@ type Definition[S any] struct {
 	// field. But after later changes of S it gets data that is converted already, so the flow then stalls unless Convert
 	// keeps the fields of data that has the shape of S. It may run more than once, and must have no side effects.
 	Convert func(stored json.RawMessage) (S, error)
-
-	// Deprecated: use the Done and Undone of a [Runner].
-	Done, Undone func(ctx context.Context, tx pgx.Tx, f Flow[S]) error
-	// Deprecated: use the Done and Undone of a [Runner].
-	DoneSQL, UndoneSQL func(ctx context.Context, tx *sql.Tx, f Flow[S]) error
-	// Deprecated: a [Runner] keeps its flows in the schema of its client.
-	Schema outbox.Schema
 }
 
 const (
@@ -76,7 +63,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	def := &flowstate.Definition{
 		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, 20),
 		Retention: cmp.Or(d.Retention, saga.DefaultRetention), BarrierRetention: cmp.Or(d.BarrierRetention, 4*saga.DefaultRetention),
-		DataVersion: d.Version, Upgrade: d.upgrade, Read: d.read, Blank: blankFields[S], Converts: d.Convert != nil,
+		DataVersion: d.Version, Upgrade: d.upgrade, Read: d.read, Blank: blankFields[S],
 	}
 	errs := []error{checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
 	errs = append(errs, check.Retention("Retention", def.Retention), check.Retention("BarrierRetention", def.BarrierRetention))

@@ -23,21 +23,21 @@ func TestFlowDoesNotGuessWhichOfTwoStepsIsItsOwn(t *testing.T) {
 	w, deposit := newWorld(t), flow.Ask(charge, func(order) item { return item{"deposit"} })
 	before, unclear := define(shippedStep, chargeStep), define(shippedStep, deposit, chargeStep.Named("balance"))
 	unclear.MaxAttempts = 1
-	_, stop := w.Handle(unclear.Subscription(w.Pool))
+	_, stop := w.Handle(w.runner(unclear).Subscription())
 	w.start(before, "old", "book")
-	w.start(before, "of 0.4", "book")
-	w.exec(`update mesh.flow set progress = (progress::jsonb - 'guardsNames')::json where aggregate_id = 'of 0.4'`)
+	w.start(before, "unguarded", "book")
+	w.exec(`update mesh.flow set progress = (progress::jsonb - 'guardsNames')::json where aggregate_id = 'unguarded'`)
 	w.start(unclear, "new", "book")
-	for _, id := range []string{"old", "of 0.4", "new"} {
+	for _, id := range []string{"old", "unguarded", "new"} {
 		w.publish(shipped.New(id, parcel{"T"}))
 	}
-	w.await("of 0.4", "running charge")
+	w.await("unguarded", "running charge")
 	w.await("new", "running charge")
 	if r := w.await("old", "dead charge unknown_step"); !strings.Contains(r.Error, `Named("charge")`) {
 		t.Errorf("got the error %q, want the remedy", r.Error)
 	}
 	stop()
-	w.Handle(define(shippedStep, deposit.Named("deposit"), chargeStep.Named("charge")).Subscription(w.Pool))
+	w.Handle(w.runner(define(shippedStep, deposit.Named("deposit"), chargeStep.Named("charge"))).Subscription())
 	w.act("old", flowstate.ActionRetry)
 	w.awaitRows(`mesh.outbox where aggregate_id = 'old' and event_type = 'charge' and convert_from(payload, 'UTF8') like '%book%'`, 1)
 }
@@ -46,10 +46,10 @@ func TestStallNamesTheEventThatAStepLacks(t *testing.T) {
 	w, after := newWorld(t), define(shippedStep)
 	after.MaxAttempts = 1
 	before := define(shippedStep.Or(lostStep))
-	_, stop := w.Handle(before.Subscription(w.Pool))
+	_, stop := w.Handle(w.runner(before).Subscription())
 	w.awaitRows("mesh.topic_subscriber", 2)
 	stop()
-	w.Handle(after.Subscription(w.Pool))
+	w.Handle(w.runner(after).Subscription())
 	w.start(before, "A", "book")
 	w.publish(lost.New("A", parcel{"T"}))
 	if r := w.await("A", "dead shipped unknown_step"); !strings.Contains(r.Error, `the event "lost"`) {
@@ -89,7 +89,7 @@ func TestOperatorCannotTakeEventsFromFlowsUnnoticed(t *testing.T) {
 	w, def := newWorld(t), define(shippedStep)
 	other := worldOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), w.NC))
 	m := w.NewMesh()
-	_, stop := w.Handle(def.Subscription(w.Pool))
+	_, stop := w.Handle(w.runner(def).Subscription())
 	w.awaitRows("mesh.topic_subscriber", 1)
 	awaitProcesses := func(n int) {
 		meshtest.Await(t, "the list of processes", func() bool {
@@ -121,20 +121,21 @@ func TestOperatorCannotTakeEventsFromFlowsUnnoticed(t *testing.T) {
 	awaitProcesses(0)
 	w.check(errors.Join(unsubscribe(), giveUp(other)))
 	w.awaitRows("mesh.topic_subscriber where removed", 1)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.fire("A")
 	w.await("A", "undone mismatch")
 }
 
-// The trigger's request to look for kept events is not enough, because a handler of release 0.4 drops it.
-func TestStartAboveReadCommittedTakesTheKeptEventsThatItSees(t *testing.T) {
-	w, def := databaseOnly(t), define(shippedStep)
-	w.exec(`insert into mesh.flow_kept (event_id, committed_by, aggregate_id, definition, kind, event_type)
-		values (gen_random_uuid(), now(), 'A', 'order', 'flow.kept', 'shipped')`)
+func TestStartAboveReadCommittedGetsTheKeptEventsThatItSees(t *testing.T) {
+	w, def := newWorld(t), define(shippedStep)
+	w.Handle(w.runner(def).Subscription())
+	w.exec(`insert into mesh.flow_kept (event_id, committed_by, aggregate_id, definition, kind, event_type, aggregate_type, trace_id, content_type, payload)
+		values (gen_random_uuid(), now() + interval '1 minute', 'A', 'order', 'flow.kept', 'shipped', 'order', 't', 'application/json', '{"Tracking":"T"}')`)
 	w.check(pgx.BeginTxFunc(t.Context(), w.Pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
 		return w.runner(def).Start(t.Context(), tx, "A", order{})
 	}))
-	w.wantCount(`mesh.scheduled where headers ->> 'flow-event-type' = 'shipped'`, 1)
+	w.await("A", "done")
+	w.wantEffects("A", "done(T)")
 }
 
 func TestReplyOfAnotherTypeFlagsTheFlow(t *testing.T) {
@@ -142,7 +143,7 @@ func TestReplyOfAnotherTypeFlagsTheFlow(t *testing.T) {
 	ask := flow.Ask(flow.Request[item, receipt]{Consumer: "bank", Type: "charge"}, itemOf).Apply(func(*order, receipt) {})
 	optional := flow.Ask(flow.Request[item, *receipt]{Consumer: "bank", Type: "look.up"}, itemOf).Apply(func(*order, *receipt) {})
 	w, def := newWorld(t), define(ask, optional)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	for reply, flagged := range map[string]bool{`null`: true, `{}`: true, `{"Cents":1}`: true, `{"Number":"R","New":1}`: false, `{"Bank":null}`: false} {
 		w.start(def, reply, "book")
 		w.answer(reply, 0, flowstate.TypeReplied, reply)

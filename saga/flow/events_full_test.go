@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -93,12 +92,12 @@ func TestEventThatMayBeADuplicateFlagsTheFlow(t *testing.T) {
 	w, def := newWorld(t), define(cardStep)
 	w.handleWithLate(def)
 	for id, change := range map[string]string{
-		"of release 0.3": `progress::jsonb #- '{steps,0,had}' #- '{seen}'`,
-		"full":           `progress::jsonb || jsonb_build_object('seen', array(select generate_series(1, 200)::text))`,
+		"without Had and Seen": `progress::jsonb #- '{steps,0,had}' #- '{seen}'`,
+		"full":                 `progress::jsonb || jsonb_build_object('seen', array(select generate_series(1, 200)::text))`,
 	} {
 		w.start(def, id, "book")
 		w.tryCard(id, "paid")
-		w.exec(`update mesh.flow set progress = (select '{"format":1,' || substr(((`+change+`) - 'format')::text, 2))::json where aggregate_id = $1`, id)
+		w.exec(`update mesh.flow set progress = ((`+change+`) || '{"format":1,"revision":1}')::json where aggregate_id = $1`, id)
 		w.tryCard(id, "paid")
 		w.await(id, "done mismatch")
 		w.wantEffects(id, "done()")
@@ -137,29 +136,6 @@ func TestPaymentThatTookItsStepIsGivenBackOnlyWithUndoInLate(t *testing.T) {
 	w.tryCard("erased", "paid")
 	w.act("erased", flowstate.ActionErase)
 	w.wantCount(`mesh.flow where progress::text like '%"taken"%'`, 0)
-}
-
-// Release 0.4 writes progress without the fields that it does not know, and records flow.skipped as a foreign event.
-func TestFourthReleaseCanChangeOnlyTheFlowsThatItUnderstands(t *testing.T) {
-	w := databaseOnly(t)
-	w.start(define(cardStep), "old", "book")
-	conn, err := w.Pool.Acquire(t.Context())
-	w.check(err)
-	defer conn.Release()
-	w.check(outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 34, true))
-	w.check(outbox.Migrate(t.Context(), conn.Conn()))
-	w.start(define(cardStep.UndoInLate()), "new", "book")
-
-	const rewrite = `update mesh.flow set progress = replace(progress::text, '"revision":1,', '')::json where aggregate_id = `
-	w.exec(rewrite + `'old'`)
-	for _, statement := range []string{rewrite + `'new'`, `update mesh.flow set history = '[{"kind":"foreign","text":"flow.skipped"}]'`} {
-		if _, err := w.Pool.Exec(t.Context(), statement); err == nil || !strings.Contains(err.Error(), "needs a newer release") {
-			t.Errorf("%s: got %v, want a refusal", statement, err)
-		}
-	}
-	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 34, true); err == nil {
-		t.Error("the migration was reverted under a flow that needs it")
-	}
 }
 
 // skip skips the only unsettled event of a type, and returns its id.
@@ -289,7 +265,6 @@ func TestEventAfterItsDeadlineIsLateEvenIfItsStepHasNotBegun(t *testing.T) {
 func TestFlowThatDoneStartsGetsNoEventOfTheFirst(t *testing.T) {
 	w, deposit, balance := newWorld(t), define(chargeStep, cardStep), define(cardStep)
 	balance.Name = "balance"
-	deposit.Done, deposit.Undone = nil, nil
 	r := w.runner(deposit)
 	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
 		return w.runner(balance).Start(ctx, tx, f.ID, f.Data)
@@ -308,7 +283,7 @@ func TestUndoThatCannotUndoASuccessFlagsTheFlow(t *testing.T) {
 	w.Relay(outbox.RelayConfig{})
 	for id, change := range map[string]string{
 		"moved":   `delete from mesh.barrier where $1 <> ''`,
-		"no undo": `update mesh.flow set progress = (select '{"format":1,' || substr(((progress::jsonb #- '{steps,0,undo}') - 'format')::text, 2))::json where aggregate_id = $1`,
+		"no undo": `update mesh.flow set progress = (progress::jsonb #- '{steps,0,undo}')::json where aggregate_id = $1`,
 	} {
 		w.start(def, id, "book")
 		w.await(id, "running card.tried")

@@ -28,7 +28,7 @@ func TestDeadlineIsPostponedWhileTheDatabaseFails(t *testing.T) {
 			w.exec(`create sequence faults;
 				create function fail() returns trigger language plpgsql as $$ begin perform nextval('faults'); raise disk_full; end $$;
 				create trigger fail before insert or update on mesh.` + table + ` execute function fail()`)
-			sub := def.Subscription(w.Pool)
+			sub := w.runner(def).Subscription()
 			sub.MaxAttempts = 1
 			w.Handle(sub)
 			w.fire("A")
@@ -45,7 +45,8 @@ func TestDoneThatKeepsFailingMakesTheFlowDead(t *testing.T) {
 	w.exec(`create table once (n int unique deferrable initially deferred)`)
 	var mended atomic.Bool
 	def.MaxAttempts = 2
-	def.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
+	orders := w.runner(def)
+	orders.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
 		err := effect(ctx, tx, f.ID, ending(f))
 		switch {
 		case err != nil || mended.Load():
@@ -60,8 +61,8 @@ func TestDoneThatKeepsFailingMakesTheFlowDead(t *testing.T) {
 		}
 		return err
 	}
-	def.Undone = func(context.Context, pgx.Tx, flow.Flow[order]) error { return errors.New("broken") }
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	orders.Undone = func(context.Context, pgx.Tx, flow.Flow[order]) error { return errors.New("broken") }
+	w.Handle(append(w.participants(), orders.Subscription())...)
 	errorOf := map[string]string{"error": "Done: broken", "panic": "Done: panic: broken", "commit": "once_n_key", "connection": "Done: "}
 	for id := range errorOf {
 		w.start(def, id, "book")
@@ -85,8 +86,9 @@ func TestDoneThatKeepsFailingMakesTheFlowDead(t *testing.T) {
 func TestDoneThatHangsMakesTheFlowDead(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	def.MaxAttempts = 1
-	def.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
-	sub := def.Subscription(w.Pool)
+	orders := w.runner(def)
+	orders.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
+	sub := orders.Subscription()
 	sub.Timeout = 3 * time.Second
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond}
 	w.Handle(append(w.participants(), sub)...)
@@ -98,8 +100,9 @@ func TestDoneThatHangsWithDefaultsNamesTheTimeout(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	w.Mesh.Defaults = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
 	def.MaxAttempts = 1
-	def.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
-	sub := def.Subscription(w.Pool)
+	orders := w.runner(def)
+	orders.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
+	sub := orders.Subscription()
 	sub.Timeout = 3 * time.Second
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond}
 	w.Handle(append(w.participants(), sub)...)
@@ -118,7 +121,7 @@ func TestStepThatCannotBeRunMakesTheFlowDead(t *testing.T) {
 		return item{strings.Repeat("x", 2<<20)}
 	}))
 	def.MaxAttempts = 1
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	for reply, want := range map[string]string{`"panic"`: "panic: broken", `"large"`: "send reserve", `17`: "decode the answer"} {
 		w.start(def, reply, "book")
 		w.answer(reply, 0, flowstate.TypeReplied, reply)
@@ -134,13 +137,13 @@ func TestRefusedUndoMakesTheFlowDeadAndCanBeRetried(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, shippedStep)
 	var mended atomic.Bool
 	subs := w.participants()
-	subs[2] = refund.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) error {
+	subs[2] = flow.HandleUndo(outbox.New(w.Pool), refund, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) error {
 		if err := effect(ctx, tx, d.AggregateID, d.Type+":"+d.Data.Name); err != nil || mended.Load() {
 			return err
 		}
 		return flow.Refused("account closed")
 	})
-	w.Handle(append(subs, def.Subscription(w.Pool))...)
+	w.Handle(append(subs, w.runner(def).Subscription())...)
 	w.start(def, "A", "book")
 	w.act("A", flowstate.ActionRetry) // a repeated request has no second effect
 	w.await("A", "running shipped")
@@ -154,7 +157,7 @@ func TestRefusedUndoMakesTheFlowDeadAndCanBeRetried(t *testing.T) {
 
 func TestUndoOlderThanTheBarrierMakesTheFlowDead(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	age := func(id string) {
 		w.exec(`update mesh.flow set progress = jsonb_set(progress::jsonb, '{steps,0,startedAt}', to_jsonb(now() - interval '29 days'))::json
 			where aggregate_id = $1`, id)
@@ -186,25 +189,25 @@ func TestRunningFlowKeepsItsStepsAcrossADeploy(t *testing.T) {
 	w, old := newWorld(t), define(reserveStep, chargeStep)
 	deployed := define(shippedStep, chargeStep, reserveStep)
 	w.start(old, "A", "book")
-	w.Handle(append(w.participants(), deployed.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(deployed).Subscription())...)
 	w.await("A", "done")
 	w.wantEffects("A", "reserve charge done(R)")
 }
 
 func TestFlowWithAnUnknownStepWaitsAndIsThenDead(t *testing.T) {
 	w, knows, lacks := newWorld(t), define(chargeStep, shippedStep), define(chargeStep)
-	_, stop := w.Handle(append(w.participants(), knows.Subscription(w.Pool))...)
+	_, stop := w.Handle(append(w.participants(), w.runner(knows).Subscription())...)
 	w.start(knows, "A", "book")
 	w.start(knows, "B", "book")
 	w.await("A", "running shipped")
 	w.await("B", "running shipped")
 	stop()
 
-	_, stop = w.Handle(lacks.Subscription(w.Pool))
+	_, stop = w.Handle(w.runner(lacks).Subscription())
 	w.ship("A")
 	w.await("A", "running shipped unknown_step")
 	stop()
-	_, stop = w.Handle(knows.Subscription(w.Pool))
+	_, stop = w.Handle(w.runner(knows).Subscription())
 	w.fire("A")
 	w.await("A", "done")
 	w.wantEffects("A", "charge done(RT)")
@@ -212,7 +215,7 @@ func TestFlowWithAnUnknownStepWaitsAndIsThenDead(t *testing.T) {
 
 	lacks = define(reserveStep)
 	lacks.MaxAttempts = 1
-	w.Handle(append(w.participants(), lacks.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(lacks).Subscription())...)
 	w.ship("B")
 	w.await("B", "dead shipped unknown_step")
 	w.act("B", flowstate.ActionUndo)   // needs none of the old steps
@@ -224,7 +227,7 @@ func TestOlderProcessKeepsTheFieldsOfANewerOne(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	w.start(def, "A", "book")
 	w.exec(`update mesh.flow set data = '{"Item": "book", "Receipt": "", "Tracking": "", "Coupon": 12345678901234567890}'`)
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	const want = `{"Coupon":12345678901234567890,"Item":"book","Receipt":"R","Tracking":""}`
 	if got := string(w.await("A", "done").Data); got != want {
 		t.Errorf("got the data %s, want %s", got, want)
@@ -235,7 +238,7 @@ func TestReplyChangesAFieldThatAnotherVersionSpellsDifferently(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	w.start(def, "A", "book")
 	w.exec(`update mesh.flow set data = '{"item": "book", "receipt": ""}'`) // by a version with JSON tags
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	w.await("A", "done")
 	w.wantEffects("A", "charge done(R)")
 }
@@ -244,14 +247,14 @@ func TestHeldUndoFollowsItsReplayedRequest(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	var mended atomic.Bool
 	subs := w.participants()
-	subs[3] = charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
+	subs[3] = flow.Handle(outbox.New(w.Pool), charge, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
 		if !mended.Load() {
 			return "", mesh.Permanent(errors.New("broken"))
 		}
 		return "R", effect(ctx, tx, d.AggregateID, d.Type)
 	})
 	subs[3].Ordered, subs[3].HoldOnFailure = true, true
-	m, _ := w.Handle(append(subs, def.Subscription(w.Pool))...)
+	m, _ := w.Handle(append(subs, w.runner(def).Subscription())...)
 	w.start(def, "A", "book")
 	request := query[string](w, `select id::text from mesh.outbox where event_type = 'charge'`)
 	w.AwaitStatus(request, outbox.StatusFailed)
@@ -272,7 +275,7 @@ func TestHeldUndoFollowsItsReplayedRequest(t *testing.T) {
 
 func TestErasedFlowKeepsNoData(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, shippedStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.start(def, "finished", "secret")
 	w.answer("finished", 0, flowstate.TypeRefused, `{"reason": "secret"}`)
 	w.start(def, "running", "secret")
@@ -292,7 +295,7 @@ func TestErasedFlowKeepsNoData(t *testing.T) {
 func TestTimerThatAFailoverLostChangesNothing(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	w.start(def, "A", "book")
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	row := w.row("A")
 	w.deliver(answer(row.ID, flowstate.TypeTimer, "", fmt.Sprintf(`{"timer":%d}`, row.Timer)))
 	w.wantHistory("A", "started asked")

@@ -10,7 +10,7 @@ import (
 
 func TestUnansweredUndoMakesTheFlowDeadUntilAnOperatorActs(t *testing.T) {
 	w, def := newWorld(t), define(reserveStep, chargeStep, shippedStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	_, stop := w.Handle(w.participants()...)
 	ids := []string{"retry", "skip", "resolve"}
 	for _, id := range ids {

@@ -61,7 +61,7 @@ type Cause struct {
 type Late struct {
 	Step string
 	// Event has the ID, Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that
-	// succeeded, its Type is "flow.replied" and its Payload is the reply as JSON. The ID is empty if 0.4 stored the event.
+	// succeeded, its Type is "flow.replied" and its Payload is the reply as JSON. The ID is empty if the flow stored none.
 	Event mesh.Event
 	// Reason says why Late is called.
 	Reason LateReason

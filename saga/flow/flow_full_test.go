@@ -32,12 +32,14 @@ func databaseOnly(t *testing.T) *world {
 func TestFlowStartsOnceAndOnlyWithItsTransaction(t *testing.T) {
 	w, def := databaseOnly(t), define(reserveStep)
 	rollback := errors.New("roll back")
-	if err := w.inTx(func(tx pgx.Tx) error { return errors.Join(flow.Start(t.Context(), tx, def, "A", order{}), rollback) }); err.Error() != rollback.Error() {
+	if err := w.inTx(func(tx pgx.Tx) error {
+		return errors.Join(w.runner(def).Start(t.Context(), tx, "A", order{}), rollback)
+	}); err.Error() != rollback.Error() {
 		t.Fatal(err)
 	}
 	for id, o := range map[string]order{"": {}, "a\x00": {}, "large": {Item: strings.Repeat("x", 2<<20)}} {
 		w.check(w.inTx(func(tx pgx.Tx) error { // commits although Start has failed
-			if err := flow.Start(t.Context(), tx, def, id, o); !errors.As(err, new(*mesh.FieldError)) {
+			if err := w.runner(def).Start(t.Context(), tx, id, o); !errors.As(err, new(*mesh.FieldError)) {
 				t.Errorf("Start(%q): got %v, want a FieldError", id, err)
 			}
 			return nil
@@ -52,7 +54,7 @@ func TestFlowStartsOnceAndOnlyWithItsTransaction(t *testing.T) {
 	for range 4 {
 		wg.Go(func() {
 			err := w.inTx(func(tx pgx.Tx) error {
-				err := flow.Start(t.Context(), tx, def, "A", order{})
+				err := w.runner(def).Start(t.Context(), tx, "A", order{})
 				if err == nil {
 					started.Add(1)
 				} else if errors.Is(err, flow.ErrExists) {
@@ -93,19 +95,17 @@ func TestFlowWithDatabaseSQLInAnotherSchema(t *testing.T) {
 		return err
 	}
 	end := func(ctx context.Context, tx *sql.Tx, f flow.Flow[order]) error { return note(ctx, tx, f.ID, ending(f)) }
-	def := flow.Definition[order]{Name: "order", Steps: []flow.Step[order]{reserveStep, chargeStep}, DoneSQL: end, UndoneSQL: end, Schema: schema}
-	reserve, release, charge := reserve, release, charge
-	reserve.Schema = schema
-	release.Schema = schema
-	charge.Schema = schema
-	w.Handle(def.SubscriptionSQL(db),
-		reserve.HandleSQL(db, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[item]) (flow.None, error) {
+	box := outbox.NewSQL(db).WithSchema(schema)
+	orders := flow.New(box, define(reserveStep, chargeStep))
+	orders.Done, orders.Undone = end, end
+	w.Handle(orders.Subscription(),
+		flow.Handle(box, reserve, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[item]) (flow.None, error) {
 			return flow.None{}, note(ctx, tx, d.AggregateID, d.Type)
 		}),
-		release.HandleSQL(db, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[item]) error {
+		flow.HandleUndo(box, release, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[item]) error {
 			return note(ctx, tx, d.AggregateID, d.Type)
 		}),
-		charge.HandleSQL(db, func(_ context.Context, _ *sql.Tx, d mesh.Delivery[item]) (string, error) {
+		flow.Handle(box, charge, func(_ context.Context, _ *sql.Tx, d mesh.Delivery[item]) (string, error) {
 			if d.Data.Name == "dear" {
 				return "", flow.Refused("no funds")
 			}
@@ -113,10 +113,10 @@ func TestFlowWithDatabaseSQLInAnotherSchema(t *testing.T) {
 		}))
 	tx, err := db.BeginTx(t.Context(), nil)
 	w.check(err)
-	w.check(errors.Join(flow.StartSQL(t.Context(), tx, def, "A", order{}), flow.StartSQL(t.Context(), tx, def, "B", order{Item: "dear"}), tx.Commit()))
+	w.check(errors.Join(orders.Start(t.Context(), tx, "A", order{}), orders.Start(t.Context(), tx, "B", order{Item: "dear"}), tx.Commit()))
 	for id, want := range map[string]flow.State{"A": flow.Done, "B": flow.Undone} {
 		meshtest.Await(t, "flow "+id+" to end", func() bool {
-			f, err := flow.GetSQL(t.Context(), db, def, id)
+			f, err := orders.Get(t.Context(), id)
 			w.check(err)
 			return f.State == want
 		})
@@ -131,7 +131,7 @@ func TestRefusalUndoesTheEarlierStepsInReverseOrder(t *testing.T) {
 	w := newWorld(t)
 	cheap := flow.Ask(charge, func(order) item { return item{"fee"} }).Undo(refund).Named("fee")
 	def := define(reserveStep, cheap, flow.Ask(reserve, itemOf).Named("without undo"), chargeStep)
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	w.start(def, "A", "dear")
 	w.await("A", "undone")
 	w.wantEffects("A", "reserve charge reserve refund release undone(charge: no funds)")
@@ -140,10 +140,10 @@ func TestRefusalUndoesTheEarlierStepsInReverseOrder(t *testing.T) {
 func TestTimedOutStepIsUndoneAndItsReplayedRequestHasNoEffect(t *testing.T) {
 	w, def := newWorld(t), define(reserveStep, chargeStep.Within(15*time.Minute))
 	subs := w.participants()
-	subs[3] = charge.Handle(w.Pool, func(context.Context, pgx.Tx, mesh.Delivery[item]) (string, error) {
+	subs[3] = flow.Handle(outbox.New(w.Pool), charge, func(context.Context, pgx.Tx, mesh.Delivery[item]) (string, error) {
 		return "", mesh.Permanent(errors.New("broken"))
 	})
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	m, stop := w.Handle(subs...)
 	w.start(def, "A", "book")
 	w.await("A", "running charge")
@@ -169,7 +169,7 @@ func TestTimedOutStepIsUndoneOnlyIfItHadItsEffect(t *testing.T) {
 		return query[int](w, `select count(*) from mesh.outbox where consumer = 'flow-order'`) == 2
 	})
 	w.exec(`delete from mesh.outbox where consumer = 'flow-order'`)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.fire("A")
 	w.fire("B")
 	w.await("A", "undone")
@@ -181,7 +181,7 @@ func TestTimedOutStepIsUndoneOnlyIfItHadItsEffect(t *testing.T) {
 func TestParticipantRepliesLater(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	callers := make(chan flow.Caller, 2)
-	w.Handle(def.Subscription(w.Pool), charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
+	w.Handle(w.runner(def).Subscription(), flow.Handle(outbox.New(w.Pool), charge, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
 		c, err := flow.CallerOf(d)
 		if err != nil {
 			return "", err
@@ -197,9 +197,9 @@ func TestParticipantRepliesLater(t *testing.T) {
 		c := <-callers
 		w.check(w.inTx(func(tx pgx.Tx) error {
 			if c.AggregateID == "A" {
-				return c.Reply(t.Context(), tx, "late")
+				return flow.Answer(t.Context(), outbox.New(w.Pool), tx, c, "late")
 			}
-			return c.Refuse(t.Context(), tx, "no\x00")
+			return flow.Answer(t.Context(), outbox.New(w.Pool), tx, c, flow.Refused("no\x00"))
 		}))
 	}
 	w.await("A", "done")
@@ -210,7 +210,7 @@ func TestParticipantRepliesLater(t *testing.T) {
 
 func TestDuplicateLateAndForeignRepliesChangeNothing(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, reserveStep)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.start(def, "A", "book")
 	w.start(def, "B", "book")
 	w.deliver(answer("A", flowstate.TypeReplied, w.row("B").Steps[0].Key, `"foreign"`))
@@ -237,7 +237,7 @@ func TestEarlyEventIsKeptOnlyIfItsFlowHasStarted(t *testing.T) {
 	w.ship("B")
 	w.ageLog(2, 26*time.Hour)
 	w.exec(`update mesh.flow set progress = progress::jsonb || jsonb_build_object('startedAt', t, 'beganAt', t) from (select now() - interval '27 hours') v (t)`)
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	w.AwaitCount(outbox.StatusDispatched, 2)
 	w.start(def, "B", "book")
 	w.Handle(w.participants()...)
@@ -266,7 +266,7 @@ func TestFirstSubscriptionLeavesOutEventsFromBeforeTheFlows(t *testing.T) {
 			if first == "flow" {
 				w.start(def, "A", "book")
 			}
-			w.Handle(def.Subscription(w.Pool))
+			w.Handle(w.runner(def).Subscription())
 			meshtest.Await(t, "the subscriber", func() bool { return query[int](w, `select count(*) from mesh.topic_subscriber`) == 1 })
 			w.start(def, "B", "book")
 			w.ship("B")
@@ -279,7 +279,7 @@ func TestFirstSubscriptionLeavesOutEventsFromBeforeTheFlows(t *testing.T) {
 func TestReplyAndDeadlineThatRaceHaveOneWinner(t *testing.T) {
 	w, def := newWorld(t), define(flow.Ask(charge, itemOf))
 	w.start(def, "A", "book")
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	// Both handlers read the flow while it is locked, unless they wait for the lock.
 	lock, err := w.Pool.Begin(t.Context())
 	w.check(err)
@@ -309,7 +309,7 @@ func TestMistakesOfADefinitionAreReportedAtOnce(t *testing.T) {
 	def := define(chargeStep.Undo(release), chargeStep.Within(-1), nil, flow.Ask[order](flow.Request[item, string]{Type: "flow.x"}, nil).UndoWithin(time.Hour),
 		shippedStep.Within(30*24*time.Hour), flow.Await[order](mesh.Topic[parcel]{Type: "flow.timer"}))
 	def.Name = "two words"
-	got := fmt.Sprint(w.inTx(func(tx pgx.Tx) error { return flow.Start(t.Context(), tx, def, "A", order{}) }))
+	got := fmt.Sprint(w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(t.Context(), tx, "A", order{}) }))
 	for _, want := range []string{"Name must be", "step 2: Within must be positive", "step 2: another step is called charge", "step 3 is nil",
 		"step 4: request: mesh: consumer", "makes the request is nil", "undo: mesh: consumer", "needs the request's subscriber", "BarrierRetention is 672h", "are reserved"} {
 		if !strings.Contains(got, want) {

@@ -43,12 +43,18 @@ var (
 
 func itemOf(o order) item { return item{o.Item} }
 
-// define makes a definition whose Done and Undone leave an effect.
 func define(steps ...flow.Step[order]) flow.Definition[order] {
-	end := func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
+	return flow.Definition[order]{Name: "order", Steps: steps}
+}
+
+// runner returns a runner whose Done and Undone leave an effect.
+func (w *world) runner(def flow.Definition[order]) flow.Runner[order, pgx.Tx] {
+	r := flow.New(outbox.New(w.Pool), def)
+	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
 		return effect(ctx, tx, f.ID, ending(f))
 	}
-	return flow.Definition[order]{Name: "order", Steps: steps, Done: end, Undone: end}
+	r.Undone = r.Done
+	return r
 }
 
 func ending(f flow.Flow[order]) string {
@@ -121,13 +127,14 @@ func (w *world) participants() []mesh.Subscription {
 	undo := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) error {
 		return effect(ctx, tx, d.AggregateID, d.Type)
 	}
+	box := outbox.New(w.Pool)
 	return []mesh.Subscription{
-		reserve.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (flow.None, error) {
+		flow.Handle(box, reserve, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (flow.None, error) {
 			return flow.None{}, effect(ctx, tx, d.AggregateID, d.Type)
 		}),
-		release.Handle(w.Pool, undo),
-		refund.Handle(w.Pool, undo),
-		charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
+		flow.HandleUndo(box, release, undo),
+		flow.HandleUndo(box, refund, undo),
+		flow.Handle(box, charge, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[item]) (string, error) {
 			err := effect(ctx, tx, d.AggregateID, d.Type)
 			if err == nil && d.Data.Name == "dear" {
 				err = flow.Refused("no funds")
@@ -139,7 +146,7 @@ func (w *world) participants() []mesh.Subscription {
 
 func (w *world) start(def flow.Definition[order], id, item string) {
 	w.t.Helper()
-	w.check(w.inTx(func(tx pgx.Tx) error { return flow.Start(w.Context(), tx, def, id, order{Item: item}) }))
+	w.check(w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(w.Context(), tx, id, order{Item: item}) }))
 }
 
 func (w *world) ship(id string) {

@@ -59,7 +59,7 @@ func TestParticipantNeedsOnlyHTTPAndSQL(t *testing.T) {
 	}))
 	t.Cleanup(bank.Close)
 	endpoint := webhook.Endpoint{URL: bank.URL, Secrets: []webhook.Secret{{Value: secret}}, AllowedHosts: []string{"127.0.0.1"}}
-	w.Handle(append(webhook.Owner(webhook.TapConfig{Name: "bank", Consumers: []string{"bank"}, Endpoint: endpoint}), def.Subscription(w.Pool))...)
+	w.Handle(append(webhook.Owner(webhook.TapConfig{Name: "bank", Consumers: []string{"bank"}, Endpoint: endpoint}), w.runner(def).Subscription())...)
 
 	w.start(def, "A 1/ä", "book")
 	w.start(def, "B", "dear")

@@ -53,7 +53,7 @@ func inTwoMonths(order) time.Time { return time.Now().AddDate(0, 2, 0) }
 
 func TestCancelIsTooLateOnceAnUndoIsOlderThanTheBarrier(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, flow.Sleep[order](0).Until(inTwoMonths))
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	for id, age := range map[string]string{"young": "27 days", "old": "29 days"} {
 		w.start(def, id, "book")
 		w.await(id, "running sleep")

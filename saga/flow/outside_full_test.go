@@ -77,7 +77,7 @@ func (w *world) undoText(id string) string {
 func TestUndoOfAnOutsideCallRunsOnceUnlessTheRequestWasRefused(t *testing.T) {
 	w, g, def := newWorld(t), newGateway(), define(chargeStep, shippedStep)
 	box := outbox.New(w.Pool)
-	w.Handle(def.Subscription(w.Pool), flow.Handle(box, charge, g.charge), flow.HandleUndoAlways(box, refund, g.refund))
+	w.Handle(w.runner(def).Subscription(), flow.Handle(box, charge, g.charge), flow.HandleUndoAlways(box, refund, g.refund))
 	const never = "2999-01-01T00:00:00Z"
 	for id, want := range map[string]string{"book": "charge refund", "lost": "charge refund", "dear": "charge"} {
 		w.start(def, id, id)
@@ -119,7 +119,7 @@ func TestUndoOfAnOutsideCallRunsOnceUnlessTheRequestWasRefused(t *testing.T) {
 func TestExpiredUndoOfAnOutsideCallNeedsARecord(t *testing.T) {
 	w, g, def := newWorld(t), newGateway(), define(chargeStep, shippedStep)
 	box := outbox.New(w.Pool)
-	w.Handle(def.Subscription(w.Pool), flow.Handle(box, charge, g.charge), flow.HandleUndoAlways(box, refund, g.refund))
+	w.Handle(w.runner(def).Subscription(), flow.Handle(box, charge, g.charge), flow.HandleUndoAlways(box, refund, g.refund))
 	w.start(def, "book", "book")
 	w.start(def, "lost", "lost")
 	w.await("book", "running shipped")
@@ -135,7 +135,7 @@ func TestExpiredUndoOfAnOutsideCallNeedsARecord(t *testing.T) {
 func TestHistorySaysThatAnUndoFoundNothing(t *testing.T) {
 	w, g, def := newWorld(t), newGateway(), define(chargeStep)
 	box := outbox.New(w.Pool)
-	w.Handle(def.Subscription(w.Pool), flow.Handle(box, charge, g.charge), flow.HandleUndo(box, refund, g.refund))
+	w.Handle(w.runner(def).Subscription(), flow.Handle(box, charge, g.charge), flow.HandleUndo(box, refund, g.refund))
 	w.start(def, "lost", "lost")
 	meshtest.Await(t, "the charge", func() bool { return g.callsOf("lost") == "charge" })
 	w.fire("lost")

@@ -17,18 +17,12 @@ import (
 //	var CollectPayment = flow.Request[Payment, Receipt]{Consumer: "payments", Type: "payment.collect"}
 type Request[Q, R any] struct {
 	Consumer, Type string
-
-	// Deprecated: [Handle] and [HandleUndo] use the schema of their client.
-	Schema outbox.Schema
 }
 
 // An Undo declares the event that undoes a request with a payload of type Q. It has the request's consumer, and its
 // handler must use the same database and schema, because the two share the barrier.
 type Undo[Q any] struct {
 	Consumer, Type string
-
-	// Deprecated: [Handle] and [HandleUndo] use the schema of their client.
-	Schema outbox.Schema
 }
 
 // None is the type of a reply without data.
@@ -59,7 +53,7 @@ var ErrReplyLater = errors.New("flow: the reply follows later")
 // and undo it with [HandleUndoAlways]. Refuse only if no attempt can have had an effect, because no undo follows.
 func Handle[Tx, Q, R any](box outbox.Client[Tx], r Request[Q, R], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
 	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: r.Consumer, Type: r.Type}, participate(box, asRequest, fn))
-	return meshaccess.Private.WithShapes(sub.Invalid(checkSchema(box, r.Schema)), r.shapes)
+	return meshaccess.Private.WithShapes(sub, r.shapes)
 }
 
 // HandleUndo makes the participant's subscription for the undo of a request that changes only the client's database. fn
@@ -83,8 +77,7 @@ func HandleUndoAlways[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx c
 }
 
 func handleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], as role, fn func(context.Context, Tx, mesh.Delivery[Q]) error) mesh.Subscription {
-	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: u.Consumer, Type: u.Type}, participate(box, as, withoutData(fn)))
-	return sub.Invalid(checkSchema(box, u.Schema))
+	return outbox.Handle(box, mesh.Route[Q]{Consumer: u.Consumer, Type: u.Type}, participate(box, as, withoutData(fn)))
 }
 
 // A role says what a participant's handler takes.

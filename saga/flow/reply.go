@@ -28,9 +28,6 @@ type Caller struct {
 	TraceID       string `json:"traceId"`
 	// Expires is when the barrier may forget the request. A later answer is too late.
 	Expires time.Time `json:"expires,omitzero"`
-
-	// Deprecated: [Answer] uses the schema of its client.
-	Schema outbox.Schema `json:"schema,omitempty"`
 }
 
 // CallerOf returns the step that sent a request or an undo. For any other event it returns a [mesh.Permanent] error.
@@ -63,27 +60,24 @@ func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller,
 	if value, ok := reply.(Refusal); ok {
 		err = &value
 	}
-	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal != nil {
-		return sendRefusal(ctx, box, tx, c, refusal.Reason)
-	}
-	if err != nil { // sent as JSON, the error would look like a successful reply
+	refusal, _ := errors.AsType[*Refusal](err)
+	if err != nil && refusal == nil { // sent as JSON, the error would look like a successful reply
 		return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "reply", Reason: "is an error: to say no, pass flow.Refused(reason)"})
 	}
-	return sendReply(ctx, box, tx, c, reply)
-}
-
-func sendReply[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, data any) error {
-	t, err := open(box, c.Schema, tx)
+	t, err := open(box, tx)
 	if err != nil {
 		return err
+	}
+	if refusal != nil {
+		return c.refuse(ctx, t, refusal.Reason)
 	}
 	if err := c.claimAnswer(ctx, t, false); err != nil {
 		return err
 	}
-	if err := c.checkNoOtherReply(ctx, t, data); err != nil {
+	if err := c.checkNoOtherReply(ctx, t, reply); err != nil {
 		return err
 	}
-	return c.reply(ctx, t, data)
+	return c.reply(ctx, t, reply)
 }
 
 // checkNoOtherReply returns [ErrTooLate] if the request has a different reply. It must follow claimAnswer, which waits
@@ -106,14 +100,6 @@ func (c Caller) checkNoOtherReply(ctx context.Context, tx flowstore.Tx, data any
 		return fmt.Errorf("%w: the request for %s %.80q already has a different reply: roll the transaction back", ErrTooLate, c.AggregateType, c.AggregateID)
 	}
 	return nil
-}
-
-func sendRefusal[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reason string) error {
-	t, err := open(box, c.Schema, tx)
-	if err != nil {
-		return err
-	}
-	return c.refuse(ctx, t, reason)
 }
 
 func (c Caller) reply(ctx context.Context, tx flowstore.Tx, data any) error {

@@ -8,7 +8,6 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -35,28 +34,18 @@ func New[S, Tx any](box outbox.Client[Tx], def Definition[S]) Runner[S, Tx] {
 	return Runner[S, Tx]{Outbox: box, Definition: def}
 }
 
-// checkSchema returns an error if a declaration's deprecated Schema differs from the client's. Otherwise its rows would
-// silently go to another schema.
-func checkSchema[Tx any](box outbox.Client[Tx], declared outbox.Schema) error {
-	if declared == "" || declared == box.Schema() {
-		return nil
-	}
-	return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "schema",
-		Reason: fmt.Sprintf("is %.60q, but the client's is %.60q: remove it, and give it to the client's WithSchema", declared, box.Schema())})
-}
-
-func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowstore.Tx, error) {
+func open[Tx any](box outbox.Client[Tx], tx Tx) (flowstore.Tx, error) {
 	t, err := flowstore.Open(box, tx)
 	if err != nil {
 		return t, fmt.Errorf("flow: %w", err)
 	}
-	return t, checkSchema(box, declared)
+	return t, nil
 }
 
 // Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
 // runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
 // awaits: 1 to 255 bytes without control characters. The header "tenant" is no part of it, so id must be unique among all
-// tenants. Start takes three round trips, and up to six in a handler or above read committed. It calls the functions
+// tenants. Start takes three round trips, and up to six in a handler. It calls the functions
 // of the first step, and may call those of later steps; see [Step].
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
@@ -71,7 +60,7 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // The flow has the context's trace id, or else the one that the transaction's events share. It keeps the context's
 // headers that the client lists, for every request and undo, and for the context of Done, Undone and Late.
 func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) error {
-	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	t, err := open(r.Outbox, tx)
 	if err != nil {
 		return err
 	}
@@ -121,9 +110,6 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err == nil && !inserted {
 		return whyTaken(ctx, t, def.Name, id, r.tenant(ctx))
 	}
-	if err == nil && opening.TakeKept && awaitsEvents(def) {
-		err = t.TakeKept(ctx, def.Name, id)
-	}
 	warnOfDistantDeadline(ctx, &result.Flow)
 	return err
 }
@@ -137,7 +123,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 //
 // Cancel locks the flow. Call it before you change rows that Done, Undone or Late change, or the two can deadlock.
 func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) error {
-	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	t, err := open(r.Outbox, tx)
 	if err != nil {
 		return err
 	}
@@ -167,7 +153,7 @@ func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) err
 //
 // Update locks the flow, as [Runner.Cancel] does. Call it before you change rows that Done, Undone or Late change.
 func (r Runner[S, Tx]) Update(ctx context.Context, tx Tx, id string, change func(data *S)) error {
-	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	t, err := open(r.Outbox, tx)
 	if err != nil {
 		return err
 	}
@@ -212,24 +198,19 @@ func (r Runner[S, Tx]) Get(ctx context.Context, id string) (f Flow[S], err error
 
 // GetTx is [Runner.Get] in the caller's transaction.
 func (r Runner[S, Tx]) GetTx(ctx context.Context, tx Tx, id string) (Flow[S], error) {
-	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	t, err := open(r.Outbox, tx)
 	if err != nil {
 		return Flow[S]{}, err
 	}
-	return get[S](ctx, t, t.Schema, r.Definition, id, r.tenant(ctx))
-}
-
-func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema, def Definition[S], id, tenant string) (f Flow[S], err error) {
-	if err := schema.Check(); err != nil {
-		return f, err
-	}
-	row, err := flowstore.Find(ctx, db, schema, def.Name, id)
+	def := r.Definition
+	row, err := flowstore.Find(ctx, t, t.Schema, def.Name, id)
 	if err == nil {
-		err = checkTenant(&row.Flow, tenant)
+		err = checkTenant(&row.Flow, r.tenant(ctx))
 	}
 	if err != nil {
-		return f, err
+		return Flow[S]{}, err
 	}
+	var f Flow[S]
 	reader := def.advised(ctx, flowstate.Definition{DataVersion: def.Version, Upgrade: def.upgrade}) // Get needs no steps
 	if err = reader.ReadData(&row.Flow); err == nil {
 		f, err = view[S](&row.Flow)

@@ -12,9 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -31,7 +29,7 @@ func TestFlowSharesTheTraceIDOfItsTransaction(t *testing.T) {
 		return err
 	}
 	w.check(pgx.BeginFunc(ctx, w.Pool, func(tx pgx.Tx) error {
-		return errors.Join(write(tx), flow.Start(ctx, tx, def, "A", order{}), enqueue(tx))
+		return errors.Join(write(tx), w.runner(def).Start(ctx, tx, "A", order{}), enqueue(tx))
 	}))
 	w.check(w.inTx(func(tx pgx.Tx) error {
 		return errors.Join(flow.New(outbox.New(w.Pool), def).Start(ctx, tx, "B", order{}), write(tx), enqueue(tx))
@@ -42,7 +40,7 @@ func TestFlowSharesTheTraceIDOfItsTransaction(t *testing.T) {
 	}
 }
 
-// These participants pass the barrier themselves, and answer with each function that there is.
+// These participants pass the barrier themselves, and answer at once or later, with either driver.
 func TestAnswersOfAHandlerOfOnesOwn(t *testing.T) {
 	w := newWorld(t)
 	box, db, callers := outbox.New(w.Pool), stdlib.OpenDBFromPool(w.Pool), make(chan flow.Caller, 1)
@@ -63,25 +61,21 @@ func TestAnswersOfAHandlerOfOnesOwn(t *testing.T) {
 			switch d.AggregateID {
 			case "Answer":
 				return flow.Answer(ctx, box, tx, c, "R")
-			case "Reply":
-				return flow.Reply(ctx, tx, d, "R")
-			case "ReplySQL", "RefuseSQL":
+			case "reply by SQL", "refusal by SQL":
 				callers <- c
 				return nil
-			case "Refused":
-				return flow.Answer(ctx, box, tx, c, flow.Refused("no funds"))
 			}
-			return flow.Refuse(ctx, tx, d, "no funds")
+			return flow.Answer(ctx, box, tx, c, flow.Refused("no funds"))
 		}))
-	for id, want := range map[string]string{"Answer": "done(R)", "Reply": "done(R)", "Refused": "undone(charge: no funds)", "Refuse": "undone(charge: no funds)",
-		"ReplySQL": "done(R)", "RefuseSQL": "undone(charge: no funds)"} {
+	for id, want := range map[string]string{"Answer": "done(R)", "Refused": "undone(charge: no funds)",
+		"reply by SQL": "done(R)", "refusal by SQL": "undone(charge: no funds)"} {
 		w.check(box.InTx(w.Context(), func(ctx context.Context, tx pgx.Tx) error { return orders.Start(ctx, tx, id, order{}) }))
 		if strings.HasSuffix(id, "SQL") {
 			w.check(outbox.NewSQL(db).InTx(w.Context(), func(ctx context.Context, tx *sql.Tx) error {
-				if id == "ReplySQL" {
-					return (<-callers).ReplySQL(ctx, tx, "R")
+				if id == "reply by SQL" {
+					return flow.Answer(ctx, outbox.NewSQL(db), tx, <-callers, "R")
 				}
-				return (<-callers).RefuseSQL(ctx, tx, "no funds")
+				return flow.Answer(ctx, outbox.NewSQL(db), tx, <-callers, flow.Refused("no funds"))
 			}))
 		}
 		meshtest.Await(t, id+" to be "+want, func() bool {
@@ -92,25 +86,7 @@ func TestAnswersOfAHandlerOfOnesOwn(t *testing.T) {
 	if _, err := orders.Get(w.Context(), "none"); !errors.Is(err, flow.ErrNotFound) {
 		t.Errorf("Get() = %v, want ErrNotFound", err)
 	}
-	if err := flow.Reply(w.Context(), nil, mesh.Delivery[item]{}, "R"); err == nil || !strings.Contains(err.Error(), "was not sent by a flow") {
-		t.Errorf("Reply to another event returned %v", err)
-	}
-}
-
-func TestDeclaredSchemaMustBeTheClients(t *testing.T) {
-	t.Parallel()
-	box := outbox.New(pgtest.Pool(t, nil))
-	def, request, undo := define(reserveStep), reserve, release
-	def.Schema = "other"
-	request.Schema = "other"
-	undo.Schema = "other"
-	for _, sub := range []mesh.Subscription{
-		flow.New(box, def).Subscription(),
-		flow.Handle(box, request, func(context.Context, pgx.Tx, mesh.Delivery[item]) (flow.None, error) { return flow.None{}, nil }),
-		flow.HandleUndo(box, undo, func(context.Context, pgx.Tx, mesh.Delivery[item]) error { return nil }),
-	} {
-		if err := meshaccess.Private.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), `schema is "other", but the client's is "mesh"`) {
-			t.Errorf("%s: got %v", sub.Name, err)
-		}
+	if _, err := flow.CallerOf(mesh.Delivery[item]{}); err == nil || !strings.Contains(err.Error(), "was not sent by a flow") {
+		t.Errorf("CallerOf another event returned %v", err)
 	}
 }

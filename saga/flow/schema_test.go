@@ -140,7 +140,7 @@ func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
 				return all + then
 			}
 			app, operator := w.as(grants(pgrights.Service)), w.as(grants(pgrights.Operator))
-			w.Handle(append(app.participants(), def.Subscription(app.Pool))...)
+			w.Handle(append(app.participants(), app.runner(def).Subscription())...)
 			app.start(def, "A", "book")
 			w.deliver(answer("B", flowstate.TypeReplied, "", `{}`))
 			operator.await("A", "running shipped")
@@ -152,15 +152,15 @@ func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
 	}
 }
 
-func TestStartOnAnOlderSchemaSaysToMigrate(t *testing.T) {
+func TestStartWithoutItsTableSaysToMigrate(t *testing.T) {
 	w := databaseOnly(t)
 	w.exec(`drop table mesh.flow`)
-	err := w.inTx(func(tx pgx.Tx) error { return flow.Start(t.Context(), tx, define(chargeStep), "A", order{}) })
+	err := w.inTx(func(tx pgx.Tx) error { return w.runner(define(chargeStep)).Start(t.Context(), tx, "A", order{}) })
 	if err == nil || !strings.Contains(err.Error(), "jetmesh migrate up") {
 		t.Errorf("got %v, want the advice to migrate", err)
 	}
-	if ok, err := w.store.Readable(t.Context()); ok || err != nil {
-		t.Errorf("Readable: got %v, %v, want false", ok, err)
+	if ok, err := w.store.Readable(t.Context()); ok || err == nil || !strings.Contains(err.Error(), "jetmesh migrate up") {
+		t.Errorf("Readable: got %v, %v, want the advice to migrate", ok, err)
 	}
 }
 

@@ -22,10 +22,6 @@ var (
 	lostStep = flow.Await[order](lost).Check(func(_ order, p parcel) error { return flow.Refused("lost " + p.Tracking) })
 )
 
-func (w *world) runner(def flow.Definition[order]) flow.Runner[order, pgx.Tx] {
-	return flow.New(outbox.New(w.Pool), def)
-}
-
 // publish publishes an event, and waits until the flow's handler has had it.
 func (w *world) publish(e mesh.Event) {
 	w.t.Helper()
@@ -46,7 +42,7 @@ func (w *world) cancel(def flow.Definition[order], id string) (answer error) {
 
 func TestCancelUndoesAFlowOrSaysThatItIsTooLate(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, shippedStep)
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	w.start(def, "A", "book")
 	w.start(def, "B", "book")
 	w.await("A", "running shipped")
@@ -70,7 +66,7 @@ func TestCancelUndoesAFlowOrSaysThatItIsTooLate(t *testing.T) {
 
 func TestFirstOfSeveralEventsEndsOrRefusesTheStep(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, shippedStep.Or(lostStep))
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	for _, id := range []string{"A", "B", "C"} {
 		w.start(def, id, "book")
 		w.await(id, "running shipped")
@@ -94,7 +90,7 @@ func TestFirstOfSeveralEventsEndsOrRefusesTheStep(t *testing.T) {
 func TestOptionalStepRunsOnlyIfTheDataSaysSo(t *testing.T) {
 	costs := func(o order) bool { return o.Item != "free" }
 	w, def := newWorld(t), define(chargeStep.If(costs), shippedStep.If(costs), flow.Sleep[order](time.Hour).If(costs))
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	w.start(def, "A", "free")
 	w.await("A", "done")
 	w.wantEffects("A", "done()")
@@ -109,7 +105,7 @@ func TestOptionalStepRunsOnlyIfTheDataSaysSo(t *testing.T) {
 func TestDeadlinesComeFromTheData(t *testing.T) {
 	due := func(o order) time.Time { at, _ := time.Parse(time.RFC3339, o.Item); return at }
 	w, def := newWorld(t), define(flow.Sleep[order](0).Until(due), chargeStep.Until(due))
-	w.Handle(def.Subscription(w.Pool))
+	w.Handle(w.runner(def).Subscription())
 	at := time.Now().Add(50 * time.Hour).Truncate(time.Second).UTC()
 	w.start(def, "A", at.Format(time.RFC3339))
 	w.act("A", flowstate.ActionRetry)
@@ -132,7 +128,7 @@ func TestDeadlinesComeFromTheData(t *testing.T) {
 func TestNothingIsUndoneAfterThePointOfNoReturn(t *testing.T) {
 	invoice := flow.Request[item, flow.None]{Consumer: "books", Type: "invoice"}
 	w, def := newWorld(t), define(chargeStep, flow.NoReturn[order](), shippedStep, flow.Ask(invoice, itemOf))
-	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	w.start(def, "A", "book")
 	w.await("A", "running shipped")
 	if err := w.cancel(def, "A"); !errors.Is(err, flow.ErrTooLate) {
@@ -171,17 +167,5 @@ func TestMistakesInTheNewStepsAreNamed(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
-	}
-}
-
-// Release 0.3 writes progress without the fields that it does not know.
-func TestThirdReleaseCanChangeOnlyTheFlowsThatItUnderstands(t *testing.T) {
-	w := newWorld(t)
-	w.start(define(chargeStep, shippedStep), "old", "book")
-	w.start(define(chargeStep, shippedStep.Or(lostStep)), "new", "book")
-	const rewrite = `update mesh.flow set progress = (progress::jsonb - 'format')::json where aggregate_id = $1`
-	w.exec(rewrite, "old")
-	if _, err := w.Pool.Exec(t.Context(), rewrite, "new"); err == nil || !strings.Contains(err.Error(), "needs a newer release") {
-		t.Errorf("got %v, want a refusal", err)
 	}
 }

@@ -32,7 +32,6 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 	if h.def, err = d.compile(); err != nil {
 		return sub.Invalid(err)
 	}
-	sub = sub.Invalid(checkSchema(r.Outbox, d.Schema)).Invalid(h.adoptCallbacks())
 	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverDeadLetter), h.shapes)
 	sub.Title = "Runs the flows of " + d.Name
 	h.def.HasLate = r.Late != nil

@@ -120,15 +120,9 @@ func TestFlowWithoutItsUpgradeStallsAndLogsThat(t *testing.T) {
 	}
 }
 
-func TestReleasedProgramCannotDropTheVersionOfData(t *testing.T) {
+func TestErasedFlowOfAnEarlierVersionCanBeRead(t *testing.T) {
 	w := newWorld(t)
-	begin(w, versioned[inEuros](w, 0, nil), "old", inEuros{20})
 	begin(w, versioned(w, 1, toCents), "new", inCents{2000})
-	const storeAsRelease05 = `update mesh.flow set progress = replace(progress::text, '"dataVersion":1,', '')::json where aggregate_id = $1`
-	w.exec(storeAsRelease05, "old")
-	if _, err := w.Pool.Exec(t.Context(), storeAsRelease05, "new"); err == nil || !strings.Contains(err.Error(), "needs a newer release") {
-		t.Errorf("got %v, want a refusal", err)
-	}
 	w.act("new", flowstate.ActionErase)
 	if f, err := versioned(w, 2, toCents).Get(t.Context(), "new"); f.Data.Price != 0 || err != nil {
 		t.Errorf("Get returned %+v, %v for an erased flow", f, err)

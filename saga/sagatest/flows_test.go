@@ -43,7 +43,7 @@ var (
 func TestFlowRunsWithAnswersOfTheTest(t *testing.T) {
 	t.Parallel()
 	env, failing := outboxtest.New(t, outboxtest.Config{}), &fataltest.T{TB: t}
-	flows := sagatest.NewFlows(failing, env, createOrder)
+	flows := sagatest.RunFlows(failing, env, flow.New(env.Outbox, createOrder))
 	flows.Start("O-1", order{Cents: 500})
 	if cents := sagatest.Reply(flows, "O-1", collect, "R-1"); cents != 500 {
 		t.Errorf("the request asks for %d cents, want 500", cents)
@@ -69,7 +69,7 @@ func TestFlowRunsWithAnswersOfTheTest(t *testing.T) {
 func TestAdvancePassesTheDeadlinesOfAFlow(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
-	flows := sagatest.NewFlows(t, env, createOrder)
+	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, createOrder))
 	flows.Start("O-1", order{Cents: 500})
 	env.Advance(10 * time.Minute)
 	flows.Settle()
@@ -90,7 +90,7 @@ func TestAdvancePassesTheDeadlinesOfAFlow(t *testing.T) {
 func TestAdvanceLeavesTimeToAnswerAnUndoThatItCauses(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
-	flows := sagatest.NewFlows(t, env, createOrder)
+	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, createOrder))
 	flows.Start("answered", order{})
 	env.Advance(10 * flow.DefaultUndoWithin)
 	sagatest.ReplyToUndo(flows, "answered", refund)
@@ -110,8 +110,9 @@ func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 	// The pauses would take two minutes.
 	def.Steps = def.Steps[:1]
 	def.MaxAttempts = 8
-	def.DoneSQL = func(context.Context, *sql.Tx, flow.Flow[order]) error { calls.Add(1); return errors.New("no") }
-	flows := sagatest.NewFlows(t, env, def)
+	runner := flow.New(outbox.NewSQL(env.DB()), def)
+	runner.Done = func(context.Context, *sql.Tx, flow.Flow[order]) error { calls.Add(1); return errors.New("no") }
+	flows := sagatest.RunFlows(t, env, runner)
 	env.Handle(
 		flow.Handle(outbox.New(env.Pool), collect, func(context.Context, pgx.Tx, mesh.Delivery[int]) (string, error) { return "R-1", nil }),
 		flow.HandleUndo(outbox.New(env.Pool), refund, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { refunds.Add(1); return nil }),

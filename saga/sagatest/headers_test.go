@@ -127,12 +127,6 @@ func TestFlowKeepsTheHeadersOfItsStart(t *testing.T) {
 	sign("kit")
 	want("kit open yes", "kit open yes")
 
-	// This is how release 0.4 would store the flow. It would drop the headers too.
-	const forget = `update mesh.flow set progress = replace(progress::text, '"revision":1,', '')::json where aggregate_id = 'kit'`
-	if _, err := env.Pool.Exec(t.Context(), forget); err == nil {
-		t.Error("release 0.4 may change a flow with headers")
-	}
-
 	store := flowstore.Store{DB: env.Pool}
 	rows, _, err := store.List(t.Context(), flowstore.Filter{AggregateID: "kit"}, 1, "")
 	check(err)

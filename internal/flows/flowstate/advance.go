@@ -116,7 +116,6 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	event := s.removeAnswer()
 	if def.UndoInLate && !t.pastNoReturn() {
 		s.Taken = event
-		t.Revision = 1
 	}
 	if refuses && t.pastNoReturn() {
 		t.keepRefusedEvent(s, def, *event)

@@ -26,9 +26,6 @@ func (d *Definition) ReadData(f *Flow) (err error) {
 	if err != nil {
 		return err
 	}
-	if d.Converts && string(data) != string(f.Data) {
-		f.Format = 1
-	}
 	f.Data = data
 	f.Blank = blank
 	f.DataVersion = d.DataVersion

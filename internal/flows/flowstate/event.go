@@ -22,7 +22,7 @@ const maxSeen = 200
 // Precedes reports whether an awaited event is older than the flow and its cause, and so cannot be meant for it.
 // committedBy is the latest time at which the event can have committed.
 func (f *Flow) Precedes(committedBy time.Time) bool {
-	// Release 0.3 stores only the time of Start, whose transaction may have begun earlier.
+	// A flow without BeganAt has only the time of Start, whose transaction may have begun earlier.
 	return !committedBy.IsZero() && committedBy.Before(cmp.Or(f.BeganAt, f.StartedAt.Add(-time.Minute)))
 }
 
@@ -153,7 +153,7 @@ func (t *transition) ignoresEvent(s *Step) bool {
 // doubtAboutEvent says why the message's event may have had its effect already, or returns "". Only an operator can
 // settle such an event.
 func (t *transition) doubtAboutEvent(needed bool) string {
-	tookUnnoted := func(s Step) bool { // as release 0.3 does
+	tookUnnoted := func(s Step) bool { // a stored step without Had
 		return t.awaits(&s, t.answer()) && len(s.Had) == 0 && !s.NotNeeded && (s.Answer != nil || s.Status == StepDone)
 	}
 	switch {
@@ -163,7 +163,7 @@ func (t *transition) doubtAboutEvent(needed bool) string {
 	case len(t.Seen) >= t.seenLimit():
 		return "the flow has had too many events to tell whether it is a duplicate"
 	case slices.ContainsFunc(t.Steps, tookUnnoted):
-		return "it may be the event that release 0.3 has given to the step"
+		return "it may be the event that took the step, of which the flow has no record"
 	}
 	return ""
 }

@@ -46,13 +46,7 @@ const (
 
 // A Flow is one row of the table flow.
 type Flow struct {
-	// Format is 1 once the flow uses a feature that release 0.3 lacks. It must be the first stored field: a database
-	// trigger looks for it there, and refuses updates from older programs, which would drop it.
-	Format int `json:"format,omitempty"`
-	// Revision is 1 once the flow uses a feature that release 0.4 lacks. It must directly follow Format, for the same reason.
-	Revision int `json:"revision,omitempty"`
-	// DataVersion is the version of Data, which release 0.5 does not know. It must directly follow Revision.
-	DataVersion int `json:"dataVersion,omitempty"`
+	DataVersion int `json:"dataVersion,omitempty"` // the version of Data
 
 	ID          string          `json:"-"` // a UUID
 	Definition  string          `json:"-"`
@@ -76,10 +70,10 @@ type Flow struct {
 	// Headers are those that travelled to Start. Every request and undo carries them.
 	Headers map[string]string `json:"headers,omitempty"`
 	// GuardsNames makes the flow stall at a step whose default name an added step may have taken; see
-	// [StepDefinition].Twins. It is false if release 0.4 has stored the flow, whose programs may rely on that name.
+	// [StepDefinition].Twins. A flow that was stored without it runs the step of that name.
 	GuardsNames bool `json:"guardsNames,omitempty"`
-	// Blank lists the fields that are missing from Data only because they were empty. It is nil if release 0.3 was the
-	// last to store the flow.
+	// Blank lists the fields that are missing from Data only because they were empty. It is nil if the flow was stored
+	// without that list.
 	Blank []string `json:"blank,omitzero"`
 	// Seen holds the ids of the published events that the flow has handled, and of the event whose handler started it. It
 	// detects the duplicates that a rebuild sends.
@@ -166,11 +160,11 @@ func (s *Step) Events() []string {
 
 func (s *Step) asks() bool { return s.Awaits == "" && s.Kind == "" }
 
-// An Answer is the payload of a reply or of an awaited event.
+// An Answer is the payload of a reply or of an awaited event. A stored one may lack ID, Type and AggregateType.
 type Answer struct {
-	ID            string `json:"id,omitempty"`            // of the published event or the reply; empty if release 0.4 stored it
-	Type          string `json:"type,omitempty"`          // empty if release 0.3 stored it
-	AggregateType string `json:"aggregateType,omitempty"` // empty if release 0.4 stored it
+	ID            string `json:"id,omitempty"` // of the published event or the reply
+	Type          string `json:"type,omitempty"`
+	AggregateType string `json:"aggregateType,omitempty"`
 	ContentType   string `json:"contentType,omitempty"`
 	Payload       []byte `json:"payload,omitempty"`
 

@@ -33,7 +33,7 @@ func CanDerive(at, now time.Time) bool {
 }
 
 // DeriveID returns the id for a flow whose cause happened at a time. The id begins with that time, so that flows sort by
-// their ids. Releases must agree on it: do not change the hash.
+// their ids. Stored flows have these ids: do not change the hash.
 func DeriveID(definition, aggregateID, cause string, at time.Time) string {
 	var derived uuid.UUID
 	binary.BigEndian.PutUint64(derived[:], uint64(at.UnixMilli())<<16|derivedMark)

@@ -14,7 +14,7 @@ const (
 	ReasonRefused     Reason = "refused"
 )
 
-// callLate passes a loose end to Late. Release 0.5 stores no reasons, so its second events show only beside the first.
+// callLate passes a loose end to Late. One that was stored without a reason shows as a second event only beside the first.
 func (t *transition) callLate(l LooseEnd) {
 	reason := t.reasonFor(l)
 	isFirst := func(o LooseEnd) bool { return o.Step == l.Step && o.Answer.Type == l.Answer.Type && o.Reason == reason }

@@ -28,7 +28,7 @@ const (
 	HeaderExpires = "flow-expires"
 	HeaderRepeat  = "flow-repeat" // marks a repeated answer, which reports no new effect
 	// HeaderForgottenUndo marks a repeated refusal that `jetmesh recover` has written, because the flow had sent the request's
-	// undo before a restore. Release 0.6 takes it for the participant's refusal.
+	// undo before a restore.
 	HeaderForgottenUndo = "flow-forgotten-undo"
 
 	// The headers in which an event of type TypeKept or TypeSkipped carries the type, id and commit time of the original.
@@ -53,8 +53,8 @@ func IncludesOwnTypes(types []string) bool {
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
 func Consumer(definition string) string { return sibling.FlowConsumerPrefix + definition }
 
-// FirstDroppedSlot is the lowest slot of table flow_dropped that this release counts in. A count in a lower slot shows
-// that a handler has dropped events without keeping them for [KeepEvents].
+// FirstDroppedSlot is the lowest slot of table flow_dropped that counts events without a flow. A stored count in a lower
+// slot stands for events that were dropped without being kept for [KeepEvents].
 const FirstDroppedSlot = "16"
 
 // MaxSteps is the maximum number of steps in a definition.
@@ -76,9 +76,8 @@ type Definition struct {
 	// [Flow.Blank]. It fails if a field may have been renamed. It is optional.
 	Read func(data json.RawMessage, blank []string) (json.RawMessage, []string, error)
 	// Blank returns known plus the fields of the type that are missing from data. It is optional.
-	Blank    func(data json.RawMessage, known []string) []string
-	Converts bool // Read can convert old data
-	HasLate  bool // the runner has a function for loose ends
+	Blank   func(data json.RawMessage, known []string) []string
+	HasLate bool // the runner has a function for loose ends
 	// MayDropAllowed means that dropped events with AllowMore flag the flow only if their step has UndoInLate.
 	MayDropAllowed bool
 }
@@ -144,13 +143,6 @@ func (d *StepDefinition) event(eventType string) *EventDefinition {
 		return &d.Events[i]
 	}
 	return nil
-}
-
-// needsFormat reports whether release 0.3 would run the definition's flows wrongly.
-func (d *Definition) needsFormat() bool {
-	return d.Converts || slices.ContainsFunc(d.Steps, func(s StepDefinition) bool {
-		return s.Kind != "" || s.If != nil || s.Until != nil || len(s.Events) > 1 || len(s.Events) == 1 && s.Events[0].Refuses != nil
-	})
 }
 
 // Concerns reports whether a published event may be for the definition's flows.

@@ -31,15 +31,6 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
 	for i := range def.Steps {
 		f.Steps = append(f.Steps, def.Steps[i].stored())
-		if def.Steps[i].UndoInLate {
-			f.Revision = 1
-		}
-	}
-	if len(f.Headers) > 0 {
-		f.Revision = 1
-	}
-	if def.needsFormat() {
-		f.Format = 1
 	}
 	t := transition{Flow: f, def: def, m: Message{Now: now}, starting: true, read: true}
 	t.noteBlank()
@@ -121,12 +112,6 @@ func newTransition(def *Definition, f Flow, m Message) *transition {
 }
 
 func (t *transition) result() Result {
-	if t.DataVersion > 0 {
-		t.Revision = 1
-	}
-	if len(t.LooseEnds) > 0 || t.Ended != "" || t.Revision > 0 {
-		t.Format = 1
-	}
 	return Result{Flow: t.Flow, Changed: true, Stalled: t.stalled, Call: t.call, Late: t.late, Send: t.send}
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 // An event that Check refuses may still have had an effect, such as a payment of the wrong amount. It reaches Late only
-// if its step has UndoInLate, because the Late of a released program may take any event for a payment. Otherwise it flags
+// if its step has UndoInLate, because a Late that does not expect it may take any event for a payment. Otherwise it flags
 // the flow, unless the flow is undone and the refusal is certain.
 
 // refusedEvent returns the loose end that flags a flow for a refused event.
@@ -27,7 +27,6 @@ func (t *transition) keepRefusedEvent(s *Step, def *StepDefinition, event Answer
 		t.addLooseEnd(refusedEvent(s.Name, event, "the flow is past its point of no return"))
 		return
 	}
-	t.Revision = 1
 	t.addLooseEnd(LooseEnd{Step: s.Name, Answer: event, Refused: true})
 }
 

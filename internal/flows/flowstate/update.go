@@ -66,7 +66,6 @@ func (t *transition) followUntil(s *Step) error {
 			ErrTooLate, step, t.BarrierRetention)
 	}
 	s.Until = until
-	t.Format = 1
 	t.setTimer(max(deadline.Sub(t.m.Now), 0))
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/flows/flowstate"
@@ -85,9 +84,5 @@ group by definition order by definition`
 
 // Failovers returns the counts for the last week.
 func (s Store) Failovers(ctx context.Context) ([]Failover, error) {
-	found, err := query(ctx, s, pgx.RowToStructByPos[Failover], countFailovers, MaxCount)
-	if anydriver.SQLState(err) == pgerrcode.UndefinedColumn { // the schema is older than the column
-		return nil, nil
-	}
-	return found, err
+	return query(ctx, s, pgx.RowToStructByPos[Failover], countFailovers, MaxCount)
 }

@@ -39,8 +39,8 @@ func (tx Tx) TakeKept(ctx context.Context, definition, aggregateID string) error
 }
 
 // selectGaps tells whether kept events are on their way to a flow, and whether events of the types $3 since $4 may be
-// missing. They may if the consumer subscribed later or is unsubscribed, or if a handler of release 0.4 has dropped some
-// after a minute.
+// missing. They may if the consumer subscribed later or is unsubscribed, or if flow_dropped counts some that
+// were kept for only a minute.
 const selectGaps = `
 with kept (consumer, types) as (select 'flow-' || $1::text, array['` + flowstate.TypeKept + `', '` + flowstate.TypeSkipped + `'])
 select exists (select from (select * from {{schema}}.scheduled where aggregate_id = $2 offset 0) s where s.consumer = kept.consumer and event_type = any(types))

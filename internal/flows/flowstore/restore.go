@@ -10,7 +10,7 @@ import (
 )
 
 // Table flow_kept also holds two kinds of notes, because the relay deletes its rows a day after their committed_by. No flow has
-// their aggregate_id, so no release takes them for events.
+// their aggregate_id, so no flow takes them for events.
 const (
 	// NoteRestore is the statement that tells the flows of a restore. For a day, those from before it are Restored; see
 	// [flowstate.Message].

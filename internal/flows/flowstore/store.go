@@ -29,10 +29,10 @@ func (s Store) schema() outbox.Schema { return cmp.Or(s.Schema, outbox.DefaultSc
 
 func (s Store) db() anydriver.Querier { return anydriver.PgxQuerier{DB: readcommitted.DB{Pool: s.DB}} }
 
-// Readable reports whether the tables of flows exist and the user may read them.
+// Readable reports whether the user may read the tables of flows.
 func (s Store) Readable(ctx context.Context) (ok bool, err error) {
-	err = anydriver.QueryRow(ctx, s.db(), s.schema().SQL(`select coalesce(has_table_privilege(to_regclass('{{schema}}.flow'), 'select')
-		and has_table_privilege(to_regclass('{{schema}}.flow_dropped'), 'select'), false)`), nil, &ok)
+	err = anydriver.QueryRow(ctx, s.db(), s.schema().SQL(`select has_table_privilege('{{schema}}.flow', 'select')
+		and has_table_privilege('{{schema}}.flow_dropped', 'select')`), nil, &ok)
 	return ok, Explain("look for the table of flows", err)
 }
 

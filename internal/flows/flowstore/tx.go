@@ -123,23 +123,17 @@ func (tx Tx) Now(ctx context.Context) (time.Time, error) {
 // An Opening describes the transaction that starts a flow.
 type Opening struct {
 	Now, Began time.Time
-	// TakeKept means that it should call [Tx.TakeKept]. Above read committed, its commit only asks the flow's handler to
-	// do so, and a handler of release 0.4 drops that request.
-	TakeKept bool
-	// MayReadKept is false for a user with the grants of release 0.4, who can still start flows.
+	// MayReadKept is false for a user without a grant on flow_kept, who can still start flows.
 	MayReadKept bool
 }
 
 const selectOpening = `select ` + nowMicros + `, (extract(epoch from now()) * 1000000)::bigint,
-	current_setting('transaction_isolation') <> 'read committed' and coalesce(has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'select')
-		and has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'delete')
-		and has_function_privilege(to_regprocedure('{{schema}}.flow_take_kept(text, text)'), 'execute'), false),
-	coalesce(has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'select'), false)`
+	has_table_privilege('{{schema}}.flow_kept', 'select')`
 
 // Opening describes the transaction.
 func (tx Tx) Opening(ctx context.Context) (o Opening, err error) {
 	var now, began int64
-	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectOpening), nil, &now, &began, &o.TakeKept, &o.MayReadKept)
+	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectOpening), nil, &now, &began, &o.MayReadKept)
 	o.Now = time.UnixMicro(now).UTC()
 	o.Began = time.UnixMicro(began).UTC()
 	return o, Explain("read the time", err)

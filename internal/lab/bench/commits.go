@@ -78,11 +78,6 @@ type writeWay struct {
 
 const insertBusinessRow = `insert into public.bench_business default values`
 
-// releasedWrite reads meta and notifies as Write of release 0.3 does.
-const releasedWrite = `insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
-	select gen_random_uuid(), '` + consumer + `', '` + busyType + `', 'order', $1, $2::text::bytea, 'application/json', md5($1) from {{schema}}.meta
-	where pg_current_xact_id() is not null and case when relay_asleep then pg_notify(btrim('{{schema}}', '"') || '_outbox', '') is not null else true end`
-
 // inTx returns a way that adds to the application's transaction.
 func (c *commits) inTx(name string, add func(ctx context.Context, tx pgx.Tx, s outbox.Schema, i int) error) writeWay {
 	return writeWay{name, func(ctx context.Context, s outbox.Schema, i int) error {
@@ -145,7 +140,6 @@ func (c *commits) ways(db *sql.DB) []writeWay {
 		}},
 		bySQL("mesh.write", `select {{schema}}.write('`+consumer+`', '`+busyType+`', 'order', $1, $2::text)`),
 		bySQL("mesh.publish", `select {{schema}}.publish('`+busyType+`', 'order', $1, $2::text)`),
-		bySQL("release 0.3", releasedWrite),
 	}
 }
 

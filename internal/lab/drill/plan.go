@@ -116,7 +116,7 @@ var (
 	platforms = []string{"platform-1", "platform-2"}
 )
 
-// handlerWithoutDefaults runs beside the other handlers, as the older program does during a deploy.
+// handlerWithoutDefaults runs beside the other handlers, as the replaced program does during a deploy that adds them.
 const handlerWithoutDefaults = "handler-3"
 
 // databaseOf names the database of a process.

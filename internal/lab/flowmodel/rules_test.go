@@ -79,7 +79,6 @@ func progress(f flowstate.Flow) flowstate.Flow {
 	f.History = nil
 	f.Version = 0
 	f.Omitted = 0
-	f.Format = 0
 	f.LooseEnds = nil
 	f.Seen = nil
 	f.Steps = slices.Clone(f.Steps)

@@ -30,7 +30,7 @@ var mutants = []mutant{
 		{"postgres.go", "where id = $1::uuid and outcome = 'running' and epoch = $2 returning id, outcome, epoch", "where id = $1::uuid and epoch = $2 returning id, outcome, epoch"},
 	}},
 	{"commit error: compensated without a log", "TestUnknownOutcomeInMemoryIsNotCompensated", []edit{
-		{"undo.go", "if r.x.cfg.Log == nil && r.inDoubt {", "if false {"},
+		{"undo.go", "if r.x.log == nil && r.inDoubt {", "if false {"},
 	}},
 	{"commit error: compensated while Postgres is away", "TestUnknownOutcomeIsLeftToTheRelay", []edit{
 		{"undo.go", "case err != nil && r.inDoubt:", "case err != nil && r.inDoubt && errors.Is(err, ErrFenced):"},

@@ -14,15 +14,15 @@ import (
 	"jetmesh/saga/command"
 )
 
-func TestDeprecatedFormsWriteTheSameCommand(t *testing.T) {
+func TestBothDriversWriteTheSameCommand(t *testing.T) {
 	t.Parallel()
 	pool, ctx := pgtest.Pool(t, meshtest.Migrate), t.Context()
 	c := keyed("refund")
 	c.MaxAttempts = 3
 	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		first, err := command.EnqueueTxIn(ctx, tx, outbox.DefaultSchema, c)
+		first, err := command.Write(ctx, outbox.New(pool), tx, c)
 		if first.Existed || first.Command.MaxRetries != 3 {
-			t.Errorf("EnqueueTxIn() = %+v, want a new command with 3 attempts", first)
+			t.Errorf("with pgx: got %+v, want a new command with 3 attempts", first)
 		}
 		return err
 	})
@@ -36,10 +36,10 @@ func TestDeprecatedFormsWriteTheSameCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tx.Rollback()
-	if again, err := command.EnqueueSQLIn(ctx, tx, outbox.DefaultSchema, c); err != nil || !again.Existed {
-		t.Errorf("EnqueueSQLIn() = %+v, %v; want the first command", again, err)
+	if again, err := command.Write(ctx, outbox.NewSQL(db), tx, c); err != nil || !again.Existed {
+		t.Errorf("with database/sql: got %+v, %v; want the first command", again, err)
 	}
-	if _, err := command.EnqueueSQLIn(ctx, tx, "absent", c); err == nil {
-		t.Error("EnqueueSQLIn ignores its schema")
+	if _, err := command.Write(ctx, outbox.NewSQL(db).WithSchema("absent"), tx, c); err == nil {
+		t.Error("Write ignores its client's schema")
 	}
 }
