@@ -37,6 +37,7 @@ func init() {
 type Migration struct {
 	Version   int
 	Name      string
+	Summary   string    // what changes; only for a migration that earlier programs cannot work with
 	Checksum  string    // SHA-256 of the up file, hexadecimal
 	AppliedAt time.Time // zero if the migration is not applied
 	// OldestProgram is the lowest schema version that a program must know to use a schema with this migration. Older
@@ -71,6 +72,9 @@ func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.M
 // program's, and leaves a newer program's migrations alone. If table meta is empty, it restores the table's row, or
 // returns [ErrMetaEmpty] if the outbox has events. It also completes a schema that was loaded from a dump without rows.
 //
+// A migration that earlier programs cannot work with fails while a relay is running. Migrate first waits five seconds for
+// that relay's lease to end, in case the relay was killed.
+//
 // A migration waits at most half a second for the tables that it changes, since writers queue behind it. If one stays in
 // use, the migration lets them pass and tries again, until ctx ends.
 //
@@ -96,8 +100,7 @@ func (s Schema) MigrateSQL(ctx context.Context, db *sql.DB) error {
 
 // MigrateDown reverts the migrations above version, newest first. Version 0 reverts all of them and deletes the events.
 // Unless force is set, it refuses to delete unsettled events, or unfinished sagas or flows. It always refuses to revert
-// a migration of a newer program. Going back by a release does not need MigrateDown; see
-// [Migration].OldestProgram.
+// a migration of a newer program. To go back by a release, restore a backup instead.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
 	return s.migrator().Down(ctx, conn, version, force)
 }
@@ -108,7 +111,7 @@ func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migratio
 	found, err := s.migrator().Status(ctx, conn)
 	var all []Migration
 	for _, m := range found {
-		all = append(all, Migration{Version: m.Version, Name: m.Name, Checksum: m.Checksum, AppliedAt: m.AppliedAt, OldestProgram: m.OldestProgram, Newer: m.Newer})
+		all = append(all, Migration{Version: m.Version, Name: m.Name, Summary: m.Summary, Checksum: m.Checksum, AppliedAt: m.AppliedAt, OldestProgram: m.OldestProgram, Newer: m.Newer})
 	}
 	return all, err
 }

@@ -8,10 +8,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/retry"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -50,12 +54,12 @@ func validate(t *testing.T, conn *pgx.Conn) error {
 	return err
 }
 
-func TestOlderProgramsWorkOnASchemaWithAdditions(t *testing.T) {
+func TestProgramWorksOnASchemaWithLaterAdditions(t *testing.T) {
 	pool := pgtest.Pool(t, nil)
 	conn := connect(t, pool.Config().ConnString())
 	older := outbox.AddMigrations(t, additions)
 	fixture.Migrate(t, conn)
-	if err := errors.Join(validate(t, conn), firstReleaseValidates(t, conn)); err != nil {
+	if err := validate(t, conn); err != nil {
 		t.Fatal(err)
 	}
 	newest := shape(t, conn)
@@ -85,37 +89,6 @@ func TestOlderProgramsWorkOnASchemaWithAdditions(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 }
 
-// Programs of release 0.1 know nothing of additions, and take migrations back from under them.
-func TestFirstReleaseMigratesDownAndALaterOneUpAgain(t *testing.T) {
-	for name, files := range map[string]map[string]string{"this program": nil, "a later one": additions} {
-		t.Run(name, func(t *testing.T) {
-			outbox.AddMigrations(t, files)
-			conn := connect(t, pgtest.URL(t, nil))
-			fixture.Migrate(t, conn)
-			want := shape(t, conn)
-			for _, to := range []int{2, 0} {
-				firstReleaseMigratesDown(t, conn, to)
-				if err := validate(t, conn); err == nil {
-					t.Errorf("after the way down to %d the schema seems whole", to)
-				}
-				fixture.Migrate(t, conn)
-				if got := shape(t, conn); got != want {
-					t.Errorf("down to %d and up:\n%s\nwant:\n%s", to, got, want)
-				}
-			}
-			if err := errors.Join(validate(t, conn), firstReleaseValidates(t, conn)); err != nil {
-				t.Error(err)
-			}
-			if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, 0, false); err != nil {
-				t.Error(err)
-			}
-			if left := shape(t, conn); strings.Contains(left, "note") || strings.Contains(left, "saga") {
-				t.Errorf("left after down:\n%s", left)
-			}
-		})
-	}
-}
-
 func TestProgramOlderThanTheSchemaAllowsIsRefused(t *testing.T) {
 	narrowing := map[string]string{
 		migration(3, "narrow.up"):   fmt.Sprintf("-- oldest program: %d\n", known+2) + "alter table {{schema}}.saga drop column if exists cause;",
@@ -143,16 +116,88 @@ func TestProgramOlderThanTheSchemaAllowsIsRefused(t *testing.T) {
 		if err := validate(t, conn); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("at version %d, newer than this program knows (%d)", known+3, known)) || !strings.Contains(err.Error(), fmt.Sprintf("version %d or newer", known+2)) {
 			t.Errorf("a program that knows version %d: %v", known, err)
 		}
-		if err := firstReleaseValidates(t, conn); err == nil || !strings.Contains(err.Error(), "newer") {
-			t.Errorf("a program of release 0.1: %v", err)
-		}
 		outbox.AddMigrations(t, narrowing)
 		if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, known+2, false); err != nil {
 			t.Fatal(err)
 		}
-		if err := firstReleaseValidates(t, conn); err != nil {
+		outbox.AddMigrations(t, nil)
+		if err := validate(t, conn); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// A standby has checked the schema when it began to wait.
+func TestStandbyRefusesASchemaThatWasMigratedWhileItWaited(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec(t, env, `update mesh.meta set lease_holder = 'other', lease_until = now() + interval '50 minutes'`)
+	env.Tuning.Lease = time.Hour
+	var log logtest.Log
+	standby, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{Logger: zerolog.New(&log)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- standby.Run(t.Context()) }()
+	meshtest.Await(t, "the standby to wait", func() bool { return log.Has("waiting to take over") })
+
+	exec(t, env, `insert into mesh.schema_addition (version, name, checksum, oldest_program) values (1000, 'later', 'x', 1000)`)
+	exec(t, env, `update mesh.meta set lease_holder = null, lease_until = null`)
+	meshtest.Await(t, "the standby to work or to end", func() bool { return len(ended) > 0 || standby.Stats().Active })
+	if len(ended) == 0 || !errors.As(<-ended, new(*outbox.SchemaError)) {
+		t.Error("the standby has not refused the schema")
+	}
+}
+
+func TestUpgradeIsRefusedOnlyWhileARelayRenewsItsLease(t *testing.T) {
+	t.Parallel()
+	const before = 49
+	script, err := outbox.DefaultSchema.MigrationSQL(before)
+	if err != nil {
+		t.Fatal(err)
+	}
+	migrate := func(conn *pgx.Conn) error { return outbox.Migrate(t.Context(), conn) }
+	runScript := func(conn *pgx.Conn) error {
+		_, err := conn.Exec(t.Context(), script)
+		return err
+	}
+	for name, c := range map[string]struct {
+		lease     string
+		upgrade   func(*pgx.Conn) error
+		isRenewed bool
+	}{
+		"running":                {`now() + interval '5 s'`, migrate, true},
+		"running, another tool":  {`now() + interval '5 s'`, runScript, true},
+		"just killed":            {`now() + interval '5 s'`, migrate, false},
+		"stopped, another tool":  {`null`, runScript, false},
+		"the clock was set back": {`now() + interval '1 day'`, runScript, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+			conn := connect(t, env.Pool.Config().ConnString())
+			if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, before, false); err != nil {
+				t.Fatal(err)
+			}
+			renew := `update mesh.meta set lease_holder = 'relay-1', lease_until = ` + c.lease
+			exec(t, env, renew)
+			if c.isRenewed {
+				env.Run("renewals", func(ctx context.Context) error {
+					for range retry.Every(ctx, 100*time.Millisecond) {
+						_, _ = env.Pool.Exec(ctx, renew) // fails only at the end
+					}
+					return nil
+				})
+			}
+			err := c.upgrade(conn)
+			if c.isRenewed != (err != nil) || err != nil && !strings.Contains(err.Error(), "relay relay-1 still works on schema") {
+				t.Errorf("got %v", err)
+			}
+			if isUpgraded := validate(t, conn) == nil; isUpgraded == c.isRenewed {
+				t.Errorf("the schema is upgraded: %v", isUpgraded)
+			}
+		})
 	}
 }
 

@@ -101,7 +101,7 @@ func TestDownRefusesToDeleteUnsettledEvents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := outbox.Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
+	if _, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
 		t.Fatal(err)
 	}
 	if err := tx.Commit(t.Context()); err != nil {

@@ -143,7 +143,6 @@ func TestWaitingMigrationNamesTheHolderOfTheLock(t *testing.T) {
 			env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 			url := env.Pool.Config().ConnString()
 			holder := connect(t, url+"&application_name=released")
-			// Programs before 0.4 take the lock in this way.
 			if _, err := holder.Exec(t.Context(), `select pg_advisory_lock(hashtextextended('jetmesh.' || $1 || '.mesh', 0))`, lock); err != nil {
 				t.Fatal(err)
 			}

@@ -34,7 +34,6 @@ begin
             checksum       text not null,
             applied_at     timestamptz not null default now(),
             oldest_program integer not null, -- the version that a program must know at least to use this schema
-            -- An older program that takes back this migration, and knows nothing of additions, deletes their records with it.
             base           integer not null default 3 references {{schema}}.schema_version on delete cascade
         );
         for reader in
@@ -53,16 +52,10 @@ end $$;
 
 // insertRecordSQL returns the statement that records the migration as applied.
 func (m Migration) insertRecordSQL() string {
-	version := fmt.Sprintf("insert into {{schema}}.schema_version (version, name, checksum) values (%d, '%s', '%s');\n", m.Version, m.Name, m.Checksum)
-	if m.Version <= firstReleaseVersion {
-		return version
+	if m.Version <= baseVersion {
+		return fmt.Sprintf("insert into {{schema}}.schema_version (version, name, checksum) values (%d, '%s', '%s');\n", m.Version, m.Name, m.Checksum)
 	}
-	addition := fmt.Sprintf("insert into {{schema}}.schema_addition (version, name, checksum, oldest_program) values (%d, '%s', '%s', %d);\n", m.Version, m.Name, m.Checksum, m.OldestProgram)
-	if m.OldestProgram > firstReleaseVersion {
-		// Programs of release 0.1 read only schema_version, so a row there makes them refuse this schema.
-		return addition + version
-	}
-	return addition
+	return fmt.Sprintf("insert into {{schema}}.schema_addition (version, name, checksum, oldest_program) values (%d, '%s', '%s', %d);\n", m.Version, m.Name, m.Checksum, m.OldestProgram)
 }
 
 // deleteRecordSQL returns the statement that deletes the migration's record.
@@ -71,13 +64,11 @@ func (m Migration) deleteRecordSQL() string {
 }
 
 const (
-	versionsQuery = `select version, name, checksum, applied_at, version as oldest_program from {{schema}}.schema_version v`
-	// additionsQuery reads both tables in one statement, so it sees a concurrent migration in both or in neither.
-	additionsQuery = versionsQuery + ` where not exists (select from {{schema}}.schema_addition a where a.version = v.version)
-		union all select version, name, checksum, applied_at, oldest_program from {{schema}}.schema_addition`
+	versionsQuery  = `select version, name, checksum, applied_at, version as oldest_program from {{schema}}.schema_version`
+	additionsQuery = versionsQuery + ` union all select version, name, checksum, applied_at, oldest_program from {{schema}}.schema_addition`
 )
 
-// applied reads the applied migrations. Table schema_addition is missing until a program that knows it has migrated.
+// applied reads the applied migrations. Table schema_addition may be missing up to baseVersion.
 func (mg Migrator) applied(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
 	var versions, additions bool
 	err := anydriver.QueryRow(ctx, conn, `select to_regclass($1) is not null, to_regclass($2) is not null`, []any{string(mg.Schema) + ".schema_version", string(mg.Schema) + ".schema_addition"}, &versions, &additions)
@@ -143,9 +134,10 @@ func (mg Migrator) status(ctx context.Context, conn anydriver.Conn) ([]Migration
 }
 
 // selectMigratedName finds the name under which a schema was migrated in the body of one of its functions.
+// Before migration 50 that function is called fence.
 const selectMigratedName = `
 select coalesce((select substring(p.prosrc from '(\w+)"?\.meta') from pg_proc p join pg_namespace n on n.oid = p.pronamespace
-	where n.nspname = $1::text and p.proname = 'fence' limit 1), $1::text)`
+	where n.nspname = $1::text and p.proname in ('check_lease', 'fence') limit 1), $1::text)`
 
 // checkNotRenamed returns an error if the schema was renamed. Its functions then use the tables of the former name.
 func (mg Migrator) checkNotRenamed(ctx context.Context, conn anydriver.Conn) error {

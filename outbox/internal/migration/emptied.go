@@ -18,7 +18,7 @@ select not exists (select from {{schema}}.meta) and not exists (select from {{sc
 	and not exists (select from pg_subscription_rel where srrelid = '{{schema}}.meta'::regclass)`
 
 // recordEmptySchema handles tables without a record of their migrations, as a dump of the schema alone leaves them. It
-// records those of release 0.1. The later ones are repeatable, so the dump's version need not be known.
+// records those up to baseVersion. The later ones are repeatable, so the dump's version need not be known.
 func (mg Migrator) recordEmptySchema(ctx context.Context, conn anydriver.Conn, all []Migration) (recorded bool, err error) {
 	var hasTables, empty bool
 	err = anydriver.QueryRow(ctx, conn, mg.Schema.SQL(selectHasTables), nil, &hasTables)
@@ -35,7 +35,7 @@ func (mg Migrator) recordEmptySchema(ctx context.Context, conn anydriver.Conn, a
 			"with the rows of schema_version and schema_addition. If you need none of its data, drop the schema and run %s", string(mg.Schema), mg.Command))
 	}
 	script := "insert into {{schema}}.meta (home) values ({{schema}}.home());\n"
-	for _, m := range all[:firstReleaseVersion] {
+	for _, m := range all[:baseVersion] {
 		script += m.insertRecordSQL()
 	}
 	if _, err := conn.Exec(ctx, mg.Schema.SQL(script)); err != nil {

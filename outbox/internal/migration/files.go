@@ -12,28 +12,27 @@ import (
 	"jetmesh/internal/pg/migrationfile"
 )
 
-// firstReleaseVersion is the newest migration that programs of release 0.1 know. They refuse a schema whose table
-// schema_version lists a later one. So later migrations are additions, recorded in table schema_addition, and those
-// programs keep working. An addition must:
-//   - change nothing that programs since its OldestProgram read or write: it only adds tables, indexes, and columns
-//     with defaults;
-//   - be repeatable ("if not exists", "or replace"): a program of release 0.1 that reverts migrations deletes the
-//     additions' records, but not their objects. A dump of the schema alone lacks the records too;
-//   - not prevent dropping the tables of migrations 1 to 3: no view or foreign key may refer to them;
-//   - not require a new grant for services;
+// baseVersion is the last migration that is recorded in table schema_version. Later ones are additions, recorded in
+// table schema_addition. An addition must:
+//   - keep all stored data, or convert it. Only SQL here reaches the users of other migration tools;
+//   - be repeatable ("if not exists", "or replace"), because a dump of the schema alone lacks the records;
 //   - name each table that it locks as {{schema}}.name, so that package tablelock finds it;
-//   - have the whole body of each function that it changes. Migration 38 shows how to keep an operator's settings.
+//   - have the whole body of each function that it changes. Migration 38 shows how to keep an operator's settings;
+//   - begin with oldestProgramPrefix, unless the programs that know the version before it can still use the schema.
 //
 // A released migration never changes. The files of package schema show the result of all migrations.
-const firstReleaseVersion = 3
+const baseVersion = 3
 
-// oldestProgramPrefix, followed by a version, is the first line of an addition that older programs cannot work with.
+// oldestProgramPrefix, followed by a version, is the first line of an addition that shuts out the programs below that
+// version. Such an addition is refused while a relay runs. Its second line is a comment that says what changes, which
+// `jetmesh setup --dry-run` prints.
 const oldestProgramPrefix = "-- oldest program:"
 
 // A Migration is an outbox.Migration, which documents the fields, with the text of its two files.
 type Migration struct {
 	Version        int
 	Name, Checksum string
+	Summary        string
 	AppliedAt      time.Time
 	OldestProgram  int
 	Newer          bool
@@ -65,13 +64,16 @@ func (mg Migrator) readFiles() ([]Migration, error) {
 			return nil, fmt.Errorf("outbox: read migration %s: %w", path, err)
 		}
 		sum := sha256.Sum256(up)
-		m := Migration{Version: version, Name: name, Checksum: hex.EncodeToString(sum[:]), OldestProgram: min(version, firstReleaseVersion), up: string(up), down: string(down)}
-		first, _, _ := strings.Cut(m.up, "\n")
+		m := Migration{Version: version, Name: name, Checksum: hex.EncodeToString(sum[:]), OldestProgram: min(version, baseVersion), up: string(up), down: string(down)}
+		first, rest, _ := strings.Cut(m.up, "\n")
 		if stated, ok := strings.CutPrefix(first, oldestProgramPrefix); ok {
 			m.OldestProgram, err = strconv.Atoi(strings.TrimSpace(stated))
-			if err != nil || m.OldestProgram < firstReleaseVersion || m.OldestProgram > version {
-				return nil, fmt.Errorf("outbox: migration file %s: the oldest program must be a version from %d to %d, not%s", path, firstReleaseVersion, version, stated)
+			if err != nil || m.OldestProgram < baseVersion || m.OldestProgram > version {
+				return nil, fmt.Errorf("outbox: migration file %s: the oldest program must be a version from %d to %d, not%s", path, baseVersion, version, stated)
 			}
+			second, _, _ := strings.Cut(rest, "\n")
+			m.Summary = strings.TrimPrefix(second, "-- ")
+			m.up = refuseRunningRelay + m.up
 		}
 		all = append(all, m)
 	}

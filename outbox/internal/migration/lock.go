@@ -11,8 +11,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// An advisoryLock is the SQL expression of an advisory lock's key. Programs before 0.4 lock the same keys for a whole
-// session. Session locks and transaction locks conflict, so old and new programs take turns too.
+// An advisoryLock is the SQL expression of an advisory lock's key.
 type advisoryLock string
 
 // migrationLock returns the lock that a schema's migrations take.

@@ -65,7 +65,7 @@ func (mg Migrator) migrate(ctx context.Context, conn connection) error {
 	if err := mg.checkServer(ctx, conn); err != nil {
 		return err
 	}
-	// Take no lock if the schema is current. A program before 0.4 may have left the lock held in a pooler's session.
+	// Take no lock if the schema is current, as it is at most starts of a program.
 	current := false
 	err := conn.inTransaction(ctx, func() error {
 		all, err := mg.status(ctx, conn)
@@ -77,7 +77,7 @@ func (mg Migrator) migrate(ctx context.Context, conn connection) error {
 		return err
 	})
 	if err == nil && !current {
-		err = mg.applyPending(ctx, conn)
+		err = outlastLease(ctx, func() error { return mg.applyPending(ctx, conn) })
 	}
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/private/meshaccess"
@@ -68,6 +69,12 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	defer l.release()
 	defer r.remember(l)
+	if l.waited { // a migration may have run meanwhile
+		err := r.db.Pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return r.host.ValidateSchema(ctx, conn.Conn()) })
+		if err != nil {
+			return err
+		}
+	}
 	s := &session{Relay: r, lease: l, applied: &appliedOutcomes{asked: make(chan time.Time, 1)}, stopping: func() bool { return ctx.Err() != nil }}
 	s.wakeSchedule = retry.NewSignal()
 	if s.wake, err = s.newWaker(ctx); err != nil {

@@ -36,6 +36,7 @@ type lease struct {
 	lapsed   chan struct{}  // signals a renewal so late that writers had stopped sending NOTIFY
 
 	home             string // identity of the database
+	waited           bool   // the relay was a standby first
 	inherited        bool   // the previous holder did not release its lease
 	previousHolder   string
 	previousEnd      *time.Time  // when the previous lease was to expire; nil if it was released
@@ -64,7 +65,7 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		return nil, err
 	}
 	for waiting := false; ; waiting = true {
-		l := &lease{relay: r, sql: sql, lapsed: make(chan struct{}, 1)}
+		l := &lease{relay: r, sql: sql, waited: waiting, lapsed: make(chan struct{}, 1)}
 		here := &walPosition{Asked: r.m.Now()}
 		asked := time.Now()
 		l.position.Store(here)
@@ -227,8 +228,8 @@ func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch { return l.fencedAf
 func (l *lease) fencedAfter(first string, lockTimeout time.Duration) *pgx.Batch {
 	since := l.position.Load()
 	b := readcommitted.NewBareBatch()
-	b.Queue(l.relay.cfg.Schema.SQL(`select `+readcommitted.Overrides+`, `+first+`{{schema}}.fence($1), set_config('lock_timeout', $2, true),
-		case when not `+l.sql.follows+` then {{schema}}.fence(-1) end`),
+	b.Queue(l.relay.cfg.Schema.SQL(`select `+readcommitted.Overrides+`, `+first+`{{schema}}.check_lease($1), set_config('lock_timeout', $2, true),
+		case when not `+l.sql.follows+` then {{schema}}.check_lease(-1) end`),
 		l.epoch, fmt.Sprint(lockTimeout.Milliseconds()), since.Timeline, since.WAL)
 	return b
 }
@@ -239,7 +240,7 @@ func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
 }
 
 func fenceError(err error) error {
-	if store.SQLState(err) == "JM001" { // the SQL function fence raises this code if the lease was lost
+	if store.SQLState(err) == "JM001" { // the SQL function check_lease raises this code if the lease was lost
 		return errLeaseLost
 	}
 	return err

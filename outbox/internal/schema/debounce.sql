@@ -88,7 +88,7 @@ create trigger debounce_written before insert or update of idempotency_key on {{
 
 -- The default key is the aggregate's type and id, and a digest of any tenant. They are joined by a control
 -- character, which no explicit key can hold.
--- Release 0.4 uses the id alone, and a writer may not have known the tenant yet. A write joins such an event of its own
+-- A stored key may be the id alone, and a writer may not have known the tenant yet. A write joins such an event of its own
 -- aggregate, which could otherwise be delivered after it, with older content. The lock lets only one tenant join.
 create function {{schema}}.debounce_keyed() returns trigger language plpgsql as $$
 declare

@@ -40,11 +40,7 @@ begin
             new.updated_at, new.created_at,
             new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
             {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
-            case when kind is not null then kind in ('postponed', 'cancelled') and new.wait_since is null
-            -- A handler or relay before 0.8 tells no kind, so this guesses it.
-            else coalesce(new.status = 'failed' and new.tracked_status = 'redeliver' and new.next_retry_at is not null and new.retry_count <= old.retry_count
-                and new.error_code not in ('no_handler', 'handler_timeout', 'held') and not starts_with(new.error_code, 'webhook_')
-                and new.consumer !~ '^(flow-|jetmesh-commands$)' and new.error_message !~ 'the (run|database) of read model ', false) end,
+            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is null,
             coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is not null)
         on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
             next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,

@@ -34,25 +34,6 @@ begin
     return found and not inserted;
 end $$;
 
--- Release 0.3 drops the fields of progress that it does not know, so it must not change a flow that depends on them.
-create function {{schema}}.flow_refuse_old_format() returns trigger language plpgsql as $$
-begin
-    raise object_not_in_prerequisite_state using
-        message = format('flow %s needs a newer release of jetmesh than this program has: leave it to an upgraded process', old.id);
-end $$;
-create trigger flow_format before update on {{schema}}.flow for each row
-    when (old.progress::text like '{"format":%' and new.progress::text not like '{"format":%'
-        or new.history::text like '%"kind":"foreign","text":"flow.kept"%')
-    execute function {{schema}}.flow_refuse_old_format();
-create trigger flow_revision before update on {{schema}}.flow for each row
-    when (old.progress::text like '{"format":1,"revision":%' and new.progress::text not like '{"format":1,"revision":%'
-        or new.history::text like '%"kind":"foreign","text":"flow.skipped"%')
-    execute function {{schema}}.flow_refuse_old_format();
--- Release 0.5 would read the data of any version as its own.
-create trigger flow_data_version before update on {{schema}}.flow for each row
-    when (old.progress::text like '{"format":1,"revision":1,"dataVersion":%' and new.progress::text not like '{"format":1,"revision":1,"dataVersion":%')
-    execute function {{schema}}.flow_refuse_old_format();
-
 -- An awaited event that finds no flow is scheduled again, as flow.kept. The transaction that starts the flow makes it due as it
 -- commits, and so does the one that keeps the event if it finds the flow by then. The lock makes one of them see the other.
 create function {{schema}}.flow_wake(flow_definition text, flow_id text, starting boolean) returns void language plpgsql as $$

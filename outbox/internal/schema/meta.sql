@@ -4,14 +4,14 @@ create function {{schema}}.home() returns text language sql stable as $$
 $$;
 
 -- Begins every write of a relay: one that lost its lease writes nothing.
-create function {{schema}}.fence(epoch bigint) returns void language plpgsql as $$
+create function {{schema}}.check_lease(epoch bigint) returns void language plpgsql as $$
 begin
     if epoch <> (select lease_epoch from {{schema}}.meta) then
         raise exception 'another relay has taken over' using errcode = 'JM001';
     end if;
 end $$;
 
--- A relay that finds its database in another place takes a new source id; relays of older programs do, too.
+-- A relay that finds its database in another place takes a new source id.
 create function {{schema}}.remember_original() returns trigger language plpgsql as $$
 begin
     if new.source_id <> old.source_id then

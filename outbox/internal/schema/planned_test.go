@@ -11,7 +11,7 @@ import (
 // beforePlanned is the last version whose table failure cannot tell a postponement from a retry.
 const beforePlanned = 43
 
-// waitInRow changes an event's row as the relay of any release does for an outcome that waits there.
+// waitInRow changes an event's row as a relay does for an outcome that waits there, without the kind of its wait.
 func (d database) waitInRow(aggregate, code, retryCount string) {
 	d.t.Helper()
 	d.exec(`update mesh.outbox set status = 'failed', tracked_status = 'redeliver', attempt = attempt + 1, retry_count = ` + retryCount + `,
@@ -43,9 +43,15 @@ func TestOnlyAHandlersPostponementIsPlanned(t *testing.T) {
 	runAll("1")
 	must(t, d.migrate())
 	expectPlanned("unpaid")
+
+	postpone := func(aggregate string) {
+		d.exec(`update mesh.outbox set wait_kind = 'postponed', wait_after = array[generation, attempt + 1] where aggregate_id = '` + aggregate + `'`)
+	}
+	postpone("unpaid")
 	runAll("2")
 	expectPlanned("unpaid")
 
+	postpone("retried")
 	d.waitInRow("retried", "handler_error", "2")
 	d.waitInRow("unpaid", "handler_error", "1")
 	expectPlanned("retried")

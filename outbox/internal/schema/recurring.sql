@@ -73,7 +73,7 @@ create function {{schema}}.recur(
     select {{schema}}.recur($1, $2, $3, $4, $5, convert_to($6::text, 'UTF8'), $7, $8, $9, $10, $11, $12, $13, $14)
 $$;
 
--- New times apply from now on. The times until now keep the timing that they had. A relay of 0.4 reads only since and next_at.
+-- New times apply from now on. The times until now keep the timing that they had.
 create function {{schema}}.recurring_retimed() returns trigger language plpgsql as $$
 declare
     moment timestamptz := clock_timestamp() + old.ahead; -- a relay may have made events since the transaction began
@@ -108,7 +108,7 @@ end $$;
 create trigger recurring_retimed before update of cron, zone, every on {{schema}}.recurring for each row
     when ((old.cron, old.zone, old.every) is distinct from (new.cron, new.zone, new.every)) execute function {{schema}}.recurring_retimed();
 
--- The zone is among the schedule's headers, so that a relay of 0.4 passes it on too. An event has room for 61 of them.
+-- The zone is among the schedule's headers, so each occurrence carries it. An event has room for 61 of them.
 create function {{schema}}.recurring_zoned() returns trigger language plpgsql as $$
 begin
     new.headers := new.headers - 'jetmesh-zone';
@@ -119,7 +119,7 @@ begin
 end $$;
 create trigger recurring_zoned before insert or update of zone, headers on {{schema}}.recurring for each row execute function {{schema}}.recurring_zoned();
 
--- An expression is stored in a form that relays of 0.4 parse: weekdays that end on Sunday, such as 7 or fri-sun, become a list.
+-- In a stored expression, weekdays that end on Sunday, such as 7 or fri-sun, are a list.
 -- This is a trigger, because a role that may call recur() may lack the right to call a new function.
 create function {{schema}}.recurring_respelled() returns trigger language plpgsql as $$
 declare

@@ -89,17 +89,12 @@ func TestRestatingNeedsTheOwnerOnlyIfABodyDiffers(t *testing.T) {
 	}
 }
 
-func TestOlderProgramsAcceptTheRestatedFunctions(t *testing.T) {
+func TestMigratingDownRestoresTheRestatedFunctions(t *testing.T) {
 	t.Parallel()
 	d := emptyDatabase(t)
 	d.install(releases["0.3"])
 	unpatched := d.bodies()
 	must(t, d.migrate())
-	all, err := outbox.DefaultSchema.MigrationStatus(t.Context(), d.conn.Conn())
-	must(t, err)
-	if oldest := all[lastPatch].OldestProgram; oldest != releases["0.1"] {
-		t.Errorf("programs before version %d refuse the schema", oldest)
-	}
 	must(t, outbox.DefaultSchema.MigrateDown(t.Context(), d.conn.Conn(), releases["0.3"], false))
 	for name, body := range d.bodies() {
 		if !strings.HasPrefix(name, "mesh.flow_") && body != unpatched[name] { // reverting migration 27 keeps its flow_barrier()

@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(func() int { return pgtest.Run(m) })) }
 
 // releases has the schema version of each release.
-var releases = map[string]int{"0.1": 3, "0.2": 13, "0.3": 24, "0.4": 29, "0.5": 37, "0.6": 43, "0.7": 45}
+var releases = map[string]int{"0.1": 3, "0.2": 13, "0.3": 24, "0.4": 29, "0.5": 37, "0.6": 43, "0.7": 45, "0.8": 49}
 
 // lastPatch is the last migration that changes a function by patching its text.
 const lastPatch = 37
@@ -168,10 +168,10 @@ func TestNewMigrationsCarryWholeBodies(t *testing.T) {
 	d.install(lastPatch)
 	all := source(t).Migrations
 	for _, m := range all[lastPatch:] {
-		before := d.bodies()
+		before := slices.Collect(maps.Values(d.bodies())) // a renamed function keeps its body
 		d.exec(m.Up)
 		for name, body := range d.bodies() {
-			if body != before[name] && !strings.Contains(m.Up, body) {
+			if !slices.Contains(before, body) && !strings.Contains(m.Up, body) {
 				t.Errorf("migration %d changes %s: write the whole body into its file", m.Version, name)
 			}
 		}

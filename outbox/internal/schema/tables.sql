@@ -136,10 +136,10 @@ create table {{schema}}.inbox (
     key          text not null, -- the idempotency key; where there is none, # and the event's id
     event_id     text not null,
     handled_at   timestamptz not null default now(),
-    -- A digest of the event's aggregate. It is null in the notes of 0.4, which stand for every aggregate.
+    -- A digest of the event's aggregate. A note with null here stands for every aggregate.
     -- Its lower half is of the tenant, or 0, which stands for every tenant.
     aggregate    bigint,
-    -- Of the event's outbox, cause and payload, to tell a repeat from another use of its key. Null without a key, and before 0.8.
+    -- Of the event's outbox, cause and payload, to tell a repeat from another use of its key. Null without a key, and if unknown.
     digest       bigint,
     primary key (subscription, consumer, event_type, key)
 );
@@ -226,7 +226,7 @@ create table {{schema}}.failure (
     variant         text collate "C" not null default 'none', -- see error_variant()
     error_text      text, -- a copy, so that a search does not read the outbox's wide rows
     planned         boolean not null default false, -- its handler asked for a later delivery, which was no attempt
-    planned_in_order boolean not null default false -- likewise, but it waits in its process. Release 0.7 counts those apart
+    planned_in_order boolean not null default false -- likewise, but it waits in its process
 ) with (autovacuum_vacuum_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05);
 create index failure_failed_at on {{schema}}.failure (failed_at, seq);
 
@@ -293,7 +293,7 @@ create table {{schema}}.chart_minute (
     exhausted integer,
     handled   bigint not null,   -- the sum of latency
     latency   integer[] not null, -- events by the time from written to handled: element n ends at 2^((n-1)/4) ms
-    failing   integer -- the peak of the retrying events that are not postponed; null before 0.8
+    failing   integer -- the peak of the retrying events that are not postponed; null if it was not counted
 );
 
 create table {{schema}}.chart_mark (
@@ -425,9 +425,7 @@ create table {{schema}}.flow_dropped (
     slot       integer not null,
     events     bigint not null,
     last_at    timestamptz not null,
-    primary key (definition, event_type, slot),
-    -- Release 0.3 must not drop these events. After this error, it postpones them.
-    constraint event_needs_a_newer_release check (event_type not in ('flow.kept', 'flow.failover'))
+    primary key (definition, event_type, slot)
 ) with (fillfactor = 20);
 
 -- The read models in this database that a rebuild can empty.
@@ -513,7 +511,7 @@ create table {{schema}}.flow_kept (
 ) with (autovacuum_vacuum_scale_factor = 0.05);
 create index flow_kept_age on {{schema}}.flow_kept (committed_by);
 
--- The applied migrations. Programs of release 0.1 read only the first table, so later migrations are in the second.
+-- The applied migrations. The first table has migrations 1 to 3, and the second has all later ones.
 create table {{schema}}.schema_version (
     version    integer primary key,
     name       text not null,
@@ -527,7 +525,6 @@ create table {{schema}}.schema_addition (
     checksum       text not null,
     applied_at     timestamptz not null default now(),
     oldest_program integer not null, -- the version that a program must know at least to use this schema
-    -- An older program that takes back this migration, and knows nothing of additions, deletes their records with it.
     base           integer not null default 3 references {{schema}}.schema_version on delete cascade
 );
 

@@ -54,7 +54,7 @@ func (s *statements) TraceBatchQuery(_ context.Context, conn *pgx.Conn, q pgx.Tr
 	switch {
 	case strings.Contains(q.SQL, `"mesh".outbox`) || strings.Contains(q.SQL, "mesh.outbox"):
 		s.all[q.SQL] = append(s.batch[conn][:len(s.batch[conn]):len(s.batch[conn])], statement{q.SQL, q.Args})
-	case strings.Contains(q.SQL, "set_config") && !strings.Contains(q.SQL, "fence"):
+	case strings.Contains(q.SQL, "set_config") && !strings.Contains(q.SQL, "check_lease"):
 		s.batch[conn] = append(s.batch[conn], statement{q.SQL, q.Args})
 	}
 }

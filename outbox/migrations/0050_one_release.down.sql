@@ -1,0 +1,83 @@
+do $$
+begin
+    if to_regprocedure('{{schema}}.check_lease(bigint)') is not null then
+        alter function {{schema}}.check_lease(bigint) rename to fence;
+    end if;
+end $$;
+
+create or replace function {{schema}}.flow_refuse_old_format() returns trigger language plpgsql as $$
+begin
+    raise object_not_in_prerequisite_state using
+        message = format('flow %s needs a newer release of jetmesh than this program has: leave it to an upgraded process', old.id);
+end $$;
+drop trigger if exists flow_format on {{schema}}.flow;
+create trigger flow_format before update on {{schema}}.flow for each row
+    when (old.progress::text like '{"format":%' and new.progress::text not like '{"format":%'
+        or new.history::text like '%"kind":"foreign","text":"flow.kept"%')
+    execute function {{schema}}.flow_refuse_old_format();
+drop trigger if exists flow_revision on {{schema}}.flow;
+create trigger flow_revision before update on {{schema}}.flow for each row
+    when (old.progress::text like '{"format":1,"revision":%' and new.progress::text not like '{"format":1,"revision":%'
+        or new.history::text like '%"kind":"foreign","text":"flow.skipped"%')
+    execute function {{schema}}.flow_refuse_old_format();
+drop trigger if exists flow_data_version on {{schema}}.flow;
+create trigger flow_data_version before update on {{schema}}.flow for each row
+    when (old.progress::text like '{"format":1,"revision":1,"dataVersion":%' and new.progress::text not like '{"format":1,"revision":1,"dataVersion":%')
+    execute function {{schema}}.flow_refuse_old_format();
+alter table {{schema}}.flow_dropped drop constraint if exists event_needs_a_newer_release,
+    add constraint event_needs_a_newer_release check (event_type not in ('flow.kept', 'flow.failover')) not valid;
+
+do $$
+declare
+    body constant text := $body$
+declare
+    kind text;
+begin
+    if tg_op = 'UPDATE' and new.status = 'failed' and new.next_retry_at is not null and new.wait_after >= array[new.generation, new.attempt] then
+        kind := new.wait_kind;
+    end if;
+    if tg_op = 'TRUNCATE' then
+        delete from {{schema}}.failure;
+    elsif tg_op = 'DELETE' then
+        delete from {{schema}}.failure where seq = old.seq;
+    elsif new.status not in ('failed', 'skipped') then
+        delete from {{schema}}.failure where seq = new.seq;
+    elsif (new.status, new.generation, new.attempt) is distinct from (old.status, old.generation, old.attempt)
+        or kind is not null and new.wait_since is not null
+            and (new.wait_kind, new.wait_after, new.error_message) is distinct from (old.wait_kind, old.wait_after, old.error_message) then
+        insert into {{schema}}.failure as f values (new.seq,
+            {{schema}}.error_fingerprint(new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''), coalesce(new.error_message, '')),
+            new.status = 'skipped', coalesce(new.tracked_status = 'redeliver', false) and new.next_retry_at is not null, new.next_retry_at,
+            -- A replay has deleted the row that had the time of the first failure.
+            least(new.updated_at, (select min(a.started_at + a.duration_ms * interval '1 ms') from {{schema}}.outbox_attempt a
+                where new.generation > 0 and a.event_id = new.id and a.generation < new.generation and a.error_code <> '')),
+            new.updated_at, new.created_at,
+            new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
+            {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
+            case when kind is not null then kind in ('postponed', 'cancelled') and new.wait_since is null
+            -- A handler or relay before 0.8 tells no kind, so this guesses it.
+            else coalesce(new.status = 'failed' and new.tracked_status = 'redeliver' and new.next_retry_at is not null and new.retry_count <= old.retry_count
+                and new.error_code not in ('no_handler', 'handler_timeout', 'held') and not starts_with(new.error_code, 'webhook_')
+                and new.consumer !~ '^(flow-|jetmesh-commands$)' and new.error_message !~ 'the (run|database) of read model ', false) end,
+            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is not null)
+        on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
+            next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,
+            variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned, planned_in_order = excluded.planned_in_order,
+            -- An event that has only been postponed has not been failing.
+            first_failed_at = case when f.planned and old.retry_count = 0 and new.retry_count > 0 then excluded.first_failed_at else f.first_failed_at end;
+    elsif new.error_message is distinct from old.error_message then -- an erasure
+        update {{schema}}.failure set error_text = {{schema}}.error_searchable(new.error_message) where seq = new.seq;
+    end if;
+    return null;
+end $body$;
+
+    f constant regprocedure := '{{schema}}.follow_failure()';
+    creator constant regrole := (select proowner from pg_proc where oid = f);
+begin
+    if not pg_has_role(creator, 'usage') then
+        raise insufficient_privilege using message = format(
+            'role %s owns follow_failure() in schema {{schema}}: migrate as that role, or give the function to %I', creator, current_user);
+    end if;
+    -- The function's present header has an operator's settings, which a plain "create or replace" would reset.
+    execute format('%s as %L', split_part(pg_get_functiondef(f), E'\nAS $', 1), body);
+end $$;

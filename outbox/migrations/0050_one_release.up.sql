@@ -1,0 +1,68 @@
+-- oldest program: 50
+-- Relays of earlier releases can no longer use the outbox, and the triggers that served those releases go.
+
+-- A standby relay has checked the schema long ago. Without the name that it knows, it fails before it sends anything.
+do $$
+begin
+    if to_regprocedure('{{schema}}.fence(bigint)') is not null then
+        alter function {{schema}}.fence(bigint) rename to check_lease;
+    end if;
+end $$;
+
+drop trigger if exists flow_format on {{schema}}.flow;
+drop trigger if exists flow_revision on {{schema}}.flow;
+drop trigger if exists flow_data_version on {{schema}}.flow;
+drop function if exists {{schema}}.flow_refuse_old_format();
+alter table {{schema}}.flow_dropped drop constraint if exists event_needs_a_newer_release;
+
+-- Only a row's wait_kind says that its wait is planned. Stored failures keep what they have, until their next run.
+do $$
+declare
+    body constant text := $body$
+declare
+    kind text;
+begin
+    if tg_op = 'UPDATE' and new.status = 'failed' and new.next_retry_at is not null and new.wait_after >= array[new.generation, new.attempt] then
+        kind := new.wait_kind;
+    end if;
+    if tg_op = 'TRUNCATE' then
+        delete from {{schema}}.failure;
+    elsif tg_op = 'DELETE' then
+        delete from {{schema}}.failure where seq = old.seq;
+    elsif new.status not in ('failed', 'skipped') then
+        delete from {{schema}}.failure where seq = new.seq;
+    elsif (new.status, new.generation, new.attempt) is distinct from (old.status, old.generation, old.attempt)
+        or kind is not null and new.wait_since is not null
+            and (new.wait_kind, new.wait_after, new.error_message) is distinct from (old.wait_kind, old.wait_after, old.error_message) then
+        insert into {{schema}}.failure as f values (new.seq,
+            {{schema}}.error_fingerprint(new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''), coalesce(new.error_message, '')),
+            new.status = 'skipped', coalesce(new.tracked_status = 'redeliver', false) and new.next_retry_at is not null, new.next_retry_at,
+            -- A replay has deleted the row that had the time of the first failure.
+            least(new.updated_at, (select min(a.started_at + a.duration_ms * interval '1 ms') from {{schema}}.outbox_attempt a
+                where new.generation > 0 and a.event_id = new.id and a.generation < new.generation and a.error_code <> '')),
+            new.updated_at, new.created_at,
+            new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
+            {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
+            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is null,
+            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is not null)
+        on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
+            next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,
+            variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned, planned_in_order = excluded.planned_in_order,
+            -- An event that has only been postponed has not been failing.
+            first_failed_at = case when f.planned and old.retry_count = 0 and new.retry_count > 0 then excluded.first_failed_at else f.first_failed_at end;
+    elsif new.error_message is distinct from old.error_message then -- an erasure
+        update {{schema}}.failure set error_text = {{schema}}.error_searchable(new.error_message) where seq = new.seq;
+    end if;
+    return null;
+end $body$;
+
+    f constant regprocedure := '{{schema}}.follow_failure()';
+    creator constant regrole := (select proowner from pg_proc where oid = f);
+begin
+    if not pg_has_role(creator, 'usage') then
+        raise insufficient_privilege using message = format(
+            'role %s owns follow_failure() in schema {{schema}}: migrate as that role, or give the function to %I', creator, current_user);
+    end if;
+    -- The function's present header has an operator's settings, which a plain "create or replace" would reset.
+    execute format('%s as %L', split_part(pg_get_functiondef(f), E'\nAS $', 1), body);
+end $$;
