@@ -31,7 +31,7 @@ import (
 func TestFirstStartNeedsOnlyPostgresAndLogsNoWarning(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, pgtest.Pool(t, nil))
-	mail := outbox.Subscribe(s.Pool, "mail", OrderPlaced, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[Order]) error { return nil })
+	mail := outbox.Handle(outbox.New(s.Pool), OrderPlaced.Subscriber("mail", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[Order]) error { return nil })
 	mail.Concurrency = 8 // leaves connections to the application
 	first := s.start("first", embedded.Config{Dir: filepath.Join(t.TempDir(), "new"), Subscriptions: append(orders(nil), mail), Commands: true}).awaitActive()
 	s.write()
@@ -97,7 +97,7 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
 	var mu sync.Mutex
 	mailed := map[string]int{}
-	mail := mesh.Subscribe("mail", OrderPlaced, mesh.FromOldest, func(_ context.Context, d mesh.Delivery[Order]) error {
+	mail := mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[Order]) error {
 		mu.Lock()
 		defer mu.Unlock()
 		mailed[d.AggregateID]++

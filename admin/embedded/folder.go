@@ -79,7 +79,7 @@ func (f *folder) heldForAnother(own outboxID) bool {
 	if err != nil {
 		return false
 	}
-	source, _ := os.ReadFile(f.file("source")) // release 0.5 writes none
+	source, _ := os.ReadFile(f.file("source")) // a folder may lack the file
 	if len(source) > 0 && own.source != "" {   // an adopted copy keeps the id, but not the location
 		return string(source) != own.source
 	}

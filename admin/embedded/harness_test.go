@@ -169,7 +169,8 @@ func (s *site) write() string { return s.Write(meshtest.Event("orders"))[0].Row.
 func (s *site) publish(id string) {
 	s.t.Helper()
 	err := pgx.BeginFunc(s.Context(), s.Pool, func(tx pgx.Tx) error {
-		return outbox.Publish(s.Context(), tx, OrderPlaced, id, Order{Cents: 1})
+		_, err := outbox.New(s.Pool).Publish(s.Context(), tx, OrderPlaced.New(id, Order{Cents: 1}))
+		return err
 	})
 	if err != nil {
 		s.t.Fatal(err)

@@ -14,7 +14,7 @@ const lossFile = "lost"
 const (
 	lossText = "taps have missed the events that waited for them, the settings of `jetmesh subs set` and pauses without a copy in Postgres have ended, " +
 		"and rules and endpoints with secrets are disabled unless Admin.BackupKey was set"
-	lossSteps = "repeat `jetmesh subs set`, check your pauses in `jetmesh subs ls`, run `jetmesh subs refill` for each tap, " +
+	lossSteps = "repeat `jetmesh subs set`, check your pauses in `jetmesh subs ls`, run `jetmesh subs resend` for each tap, " +
 		"and complete what `jetmesh rules ls` and `jetmesh webhooks ls` show as disabled"
 )
 

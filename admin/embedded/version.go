@@ -19,7 +19,7 @@ const (
 	versionInterval = time.Minute
 )
 
-// version returns 0 for a folder that only a release before 0.5 has used.
+// version returns 0 for a folder without the file.
 func (f *folder) version() int64 {
 	text, _ := os.ReadFile(f.file(versionFile))
 	n, _ := strconv.ParseInt(string(text), 10, 64)
@@ -33,7 +33,7 @@ func (f *folder) raiseVersion() error {
 	return nil
 }
 
-// storeVersion is part of the lease's document. It names its folder, since a release before 0.5 replaces only storeFolder.
+// storeVersion is part of the lease's document. It names its folder, because a stored version may be that of another folder than storeFolder.
 const storeVersion = `'version', $2::bigint, 'versionOf', $3::text`
 
 // raiseVersion makes the copies of the folder outdated. After a failure they pass for current until the next call.

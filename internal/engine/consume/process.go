@@ -27,6 +27,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	p.ReadsSharedPayloads = true
 	p.Defaults = pool.bus.Defaults.Release
 	p.Service = pool.bus.Service
+	p.StoreVersion = roster.StoreVersion
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.Routes {

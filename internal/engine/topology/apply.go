@@ -76,6 +76,11 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, err
 	}
+	if r == meshtype.RoleAdmin {
+		if err := m.upgrade(ctx); err != nil {
+			return nil, err
+		}
+	}
 	full := map[string]jetstream.StreamConfig{}
 	for _, cfg := range requiredStreams(withDefaults(t), m.bus.Names) {
 		full[cfg.Name] = cfg

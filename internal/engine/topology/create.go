@@ -38,6 +38,9 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 		}
 	}
 	cfg.MaxConsumers = maxConsumers
+	if cfg.Name == m.versionedStream() {
+		cfg.Metadata = withCurrentVersion(nil)
+	}
 	for {
 		s, err := m.bus.JS.CreateStream(ctx, cfg)
 		again := false
@@ -91,7 +94,7 @@ func (m *Manager) defaultReplicas(ctx context.Context) (int, error) {
 
 // allowConsumers raises the consumer limit of a stream that was made without one, if the account allows that.
 func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
-	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": maxConsumers})
+	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]any{"max_consumers": maxConsumers})
 	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless && !tooManyConsumers(err) {
 		return fmt.Errorf("mesh: raise max_consumers of stream %s: %w", stream, err)
 	}

@@ -101,7 +101,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 	if replicas == got.Replicas && size == got.MaxBytes {
 		return changes, nil
 	}
-	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
+	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]any{"num_replicas": replicas, "max_bytes": size})
 	if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}

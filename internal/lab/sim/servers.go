@@ -142,7 +142,7 @@ func (w *world) limitConsumers(limit int64) bool {
 	nc := w.nats.Conn()
 	defer nc.Close()
 	js := natsconn.Of(must(mesh.New(nc, mesh.Config{})).JetStream())
-	return js.SetStreamFields(call(), "KV_mesh-failures", map[string]int64{"max_consumers": limit}) == nil // a wipe may have taken it
+	return js.SetStreamFields(call(), "KV_mesh-failures", map[string]any{"max_consumers": limit}) == nil // a wipe may have taken it
 }
 
 // postgresRestarts crashes Postgres, which recovers all commits, and keeps the processes from it for a while.

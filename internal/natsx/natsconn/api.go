@@ -108,7 +108,7 @@ func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, er
 
 // SetStreamFields updates the given fields of a stream's configuration. All other fields keep their values, including
 // fields that this client does not know.
-func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[string]int64) error {
+func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[string]any) error {
 	var info struct {
 		apiResponse
 		Config map[string]json.RawMessage `json:"config"`
@@ -117,7 +117,11 @@ func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[stri
 		return err
 	}
 	for name, value := range fields {
-		info.Config[name] = json.RawMessage(fmt.Sprint(value))
+		encoded, err := json.Marshal(value)
+		if err != nil {
+			return err
+		}
+		info.Config[name] = encoded
 	}
 	return g.call(ctx, RequestTimeout, "STREAM.UPDATE."+stream, info.Config, new(apiResponse))
 }

@@ -19,8 +19,9 @@ const (
 // A Process is the self-description of a process that runs subscriptions.
 type Process struct {
 	Instance      string             `json:"instance"`
-	Version       string             `json:"version"`           // jetmesh version
-	Program       string             `json:"program,omitempty"` // main module path
+	StoreVersion  int                `json:"storeVersion,omitempty"` // the [StoreVersion] of its release
+	Version       string             `json:"version"`                // jetmesh version
+	Program       string             `json:"program,omitempty"`      // main module path
 	Service       string             `json:"service,omitempty"`
 	Build         string             `json:"build,omitempty"` // identifies the executable
 	StartedAt     time.Time          `json:"startedAt"`

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"net/url"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -76,6 +78,42 @@ func TestSetupSaysWhatItChangedAndWhatComesNext(t *testing.T) {
 		_, out, _ := runCommand(t, "setup")
 		return strings.Contains(out, "a relay is running")
 	})
+}
+
+func TestSetupDryRunListsTheChangesAndMakesNone(t *testing.T) {
+	t.Parallel()
+	e := newEmptyServers(t)
+	setup := "setup --total-bytes 268435456 --grant service=" + e.service
+	for range 2 {
+		e.expect(exitOK, setup+" --dry-run", "Tables:  would create", "Grants:  would give "+e.service, "would create 14 streams", "Nothing was changed.")
+	}
+	e.expect(exitOK, setup, "Tables:  created", "Streams: 14 created")
+
+	e.Exec(`drop index mesh.outbox_kind`)
+	e.expect(exitOK, "setup --dry-run --webhook-queues --max-bytes 1000000000", "would stay at version", "would build outbox_kind",
+		"would create 1 stream: MESH_HOOKS", "MESH_EVENTS differs")
+	e.expect(exitOK, "setup", "Tables:  built outbox_kind", "Streams: 0 created, 14 unchanged")
+}
+
+// A team may deploy its handlers while setup runs.
+func TestSetupUpgradesTheStoreBesideHandlersOfThisRelease(t *testing.T) {
+	t.Parallel()
+	e := newEmptyServers(t)
+	e.expect(exitOK, "setup --total-bytes 268435456")
+	env := meshtest.WithPool(t, e.Pool)
+	env.NC = e.roles.Connect(mesh.RoleAdmin)
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	engine := meshaccess.Engine(m)
+	meshtest.Await(t, "the process to be listed", func() bool { return len(must(engine.Registry.Processes(t.Context()))(t)) > 0 })
+	if err := engine.Bus.JS.SetStreamFields(t.Context(), "KV_mesh-floors", map[string]any{"metadata": nil}); err != nil {
+		t.Fatal(err)
+	}
+
+	e.expect(exitOK, "setup --dry-run", "would upgrade the data in NATS from version 0")
+	e.expect(exitOK, "setup")
+	if _, out, _ := runCommand(t, "setup", "--dry-run"); strings.Contains(out, "would upgrade") {
+		t.Errorf("the store was not upgraded:\n%s", out)
+	}
 }
 
 func TestSetupNamesAWrongSetting(t *testing.T) {

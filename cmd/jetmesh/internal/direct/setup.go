@@ -12,7 +12,9 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/obs/version"
 	"jetmesh/internal/pg/pgrights"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -28,6 +30,7 @@ type setupCall struct {
 	adminURL string
 	grants   []string
 	streams  streamFlags
+	dryRun   bool
 
 	upgraded bool // the schema had an older version
 }
@@ -41,7 +44,9 @@ It does what migrate up, migrate grants --apply and topology apply do. Run it on
 and again after each upgrade. It is safe to repeat, also from several machines at once.
 
 It needs the schema's owner in JETMESH_DATABASE_URL, and the NATS user admin in JETMESH_ADMIN_NATS_URL
-or JETMESH_NATS_URL.`,
+or JETMESH_NATS_URL.
+
+An upgrade is refused while relays or handlers of an earlier release run. --dry-run works meanwhile.`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := errors.Join(c.checkGrants(s), c.streams.check(false)); err != nil {
 				return err
@@ -58,6 +63,8 @@ or JETMESH_NATS_URL.`,
 	settings.RegisterAdminNATSURL(cmd.Flags(), &c.adminURL)
 	s.NATS.RegisterRoleKeys(cmd.Flags(), map[string]mesh.Role{"admin": mesh.RoleAdmin})
 	c.streams.add(cmd)
+	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "list what would change and what must stop first, and change nothing")
+	settings.CommandLineOnly(cmd, "dry-run")
 	return cmd
 }
 
@@ -77,6 +84,9 @@ func (c *setupCall) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer c.conn.Close(context.Background())
+	if c.dryRun {
+		return withMesh(c.s, c.cmd, c.printPlan)
+	}
 	if err := c.migrate(ctx); err != nil {
 		return err
 	}
@@ -93,14 +103,18 @@ func (c *setupCall) run(ctx context.Context) (err error) {
 }
 
 // version returns the newest migration that is applied, or 0.
-func (c *setupCall) version(ctx context.Context) (version int, err error) {
+func (c *setupCall) version(ctx context.Context) (newest int, err error) {
 	all, err := outbox.Schema(c.s.Schema).MigrationStatus(ctx, c.conn)
 	for _, m := range all {
 		if !m.AppliedAt.IsZero() {
-			version = m.Version
+			newest = m.Version
 		}
 	}
-	return version, err
+	return newest, err
+}
+
+func (c *setupCall) place() string {
+	return fmt.Sprintf("schema %s of database %s", c.s.Schema, c.conn.Config().Database)
 }
 
 func (c *setupCall) migrate(ctx context.Context) error {
@@ -108,6 +122,11 @@ func (c *setupCall) migrate(ctx context.Context) error {
 	// The migration repairs or explains whatever makes these two fail.
 	before, _ := c.version(ctx)
 	unbuilt, _ := schema.MissingIndexes(ctx, c.conn)
+	if before > 0 && before < version.Schema { // handlers that must stop first should not find the tables changed
+		if err := withMesh(c.s, c.cmd, refuseRunningHandlers); err != nil {
+			return err
+		}
+	}
 	if err := migrateUp(ctx, c.s, c.cmd, c.conn, ""); err != nil {
 		return err
 	}
@@ -115,7 +134,7 @@ func (c *setupCall) migrate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	where := fmt.Sprintf("schema %s of database %s", schema, c.conn.Config().Database)
+	where := c.place()
 	switch {
 	case before == 0:
 		say(c.out, "Tables:  created in %s, at version %d.", where, after)
@@ -128,6 +147,14 @@ func (c *setupCall) migrate(ctx context.Context) error {
 		say(c.out, "Tables:  unchanged in %s, at version %d.", where, after)
 	}
 	return nil
+}
+
+func refuseRunningHandlers(ctx context.Context, m *mesh.Mesh) error {
+	upgrade, err := meshaccess.Engine(m).Topology.PlanUpgrade(ctx)
+	if err != nil {
+		return err
+	}
+	return upgrade.Refusal()
 }
 
 func (c *setupCall) grant() error {
@@ -181,7 +208,7 @@ func (c *setupCall) printNext(ctx context.Context, m *mesh.Mesh) {
 	case c.hasLostStore(ctx, m):
 		say(c.out, "Next: run `jetmesh recover` now. NATS has lost tokens, rules, endpoints or pauses, and this database has their copies.")
 	case c.upgraded:
-		say(c.out, "Next: restart each `jetmesh serve` with this release, deploy your services, and run `jetmesh doctor`.")
+		say(c.out, "Next: start `jetmesh serve` and your services with this release, and run `jetmesh doctor`.")
 	case state.Lease.Held():
 		say(c.out, "Next: a relay is running, so check the mesh with `jetmesh doctor`.")
 	default:

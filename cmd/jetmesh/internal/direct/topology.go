@@ -41,7 +41,7 @@ type streamFlags struct {
 func (f *streamFlags) add(cmd *cobra.Command) {
 	settings.RegisterTopology(cmd.Flags(), &f.t)
 	cmd.Flags().Int64Var(&f.total, "total-bytes", 0, "size of all streams together, on one replica (default: each has its default size)")
-	cmd.Flags().BoolVar(&f.queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone, so upgrade all processes first")
+	cmd.Flags().BoolVar(&f.queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone")
 	cmd.Flags().Int64Var(&f.hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
 	cmd.Flags().Int64Var(&f.hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
 	cmd.Flags().Int64Var(&f.hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")

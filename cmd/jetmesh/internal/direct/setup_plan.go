@@ -1,0 +1,106 @@
+package direct
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/quantity"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// printPlan is `jetmesh setup --dry-run`.
+func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
+	needsStop, err := c.planTables(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range c.grants {
+		kind, user, _ := strings.Cut(g, "=")
+		say(c.out, "Grants:  would give %s any that it lacks, as %s.", user, kind)
+	}
+	if err := c.planStreams(ctx, m); err != nil {
+		return err
+	}
+	upgrade, err := meshaccess.Engine(m).Topology.PlanUpgrade(ctx)
+	if err != nil {
+		return err
+	}
+	if upgrade.From < upgrade.To {
+		say(c.out, "Store:   would upgrade the data in NATS from version %d to %d.", upgrade.From, upgrade.To)
+	}
+	if needsStop {
+		state, err := outbox.Schema(c.s.Schema).State(ctx, c.conn)
+		if err != nil {
+			return err
+		}
+		if state.Lease.Held() {
+			say(c.out, "Running: the relay %s.", state.Lease.Holder)
+		}
+	}
+	if len(upgrade.Running) > 0 {
+		say(c.out, "Running: the handlers of %s.", upgrade.ListRunning())
+	}
+
+	fmt.Fprintln(c.out)
+	if needsStop || upgrade.From < upgrade.To {
+		say(c.out, "Nothing was changed. Next: stop the relays and handlers, back up, and run `jetmesh setup`.")
+	} else {
+		say(c.out, "Nothing was changed.")
+	}
+	return nil
+}
+
+// planTables reports whether an existing schema gets a migration that its programs cannot work with.
+func (c *setupCall) planTables(ctx context.Context) (needsStop bool, err error) {
+	schema := outbox.Schema(c.s.Schema)
+	all, err := schema.MigrationStatus(ctx, c.conn)
+	if err != nil {
+		return false, err
+	}
+	newest := all[len(all)-1].Version
+	applied := slices.IndexFunc(all, func(m outbox.Migration) bool { return m.AppliedAt.IsZero() })
+	switch {
+	case applied == 0:
+		say(c.out, "Tables:  would create them in %s, at version %d.", c.place(), newest)
+		return false, nil
+	case applied < 0:
+		say(c.out, "Tables:  would stay at version %d in %s.", newest, c.place())
+	default:
+		say(c.out, "Tables:  would upgrade %s from version %d to %d.", c.place(), applied, newest)
+		for _, m := range all[applied:] {
+			if m.Summary != "" {
+				needsStop = true
+				say(c.out, "Tables:  version %d: %s", m.Version, m.Summary)
+			}
+		}
+	}
+	unbuilt, err := schema.MissingIndexes(ctx, c.conn)
+	if len(unbuilt) > 0 {
+		say(c.out, "Tables:  would build %s.", strings.Join(unbuilt, ", "))
+	}
+	return needsStop, err
+}
+
+func (c *setupCall) planStreams(ctx context.Context, m *mesh.Mesh) error {
+	t, hooks, err := c.streams.resolve(ctx, m)
+	if err != nil {
+		return err
+	}
+	missing, differing, err := meshaccess.Engine(m).Topology.PlanStreams(ctx, t, hooks)
+	if err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		say(c.out, "Streams: would create %s: %s.", quantity.Of(len(missing), "stream"), strings.Join(missing, ", "))
+	} else {
+		say(c.out, "Streams: none is missing.")
+	}
+	for _, differs := range differing {
+		say(c.out, "Streams: %s differs, so setup would fail: %s.", differs.Stream, streamProblem(differs))
+	}
+	return nil
+}

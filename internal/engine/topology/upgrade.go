@@ -1,0 +1,180 @@
+package topology
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+// versionKey is the entry of a stream's metadata that has the version of what the mesh stores in NATS. Without the
+// entry, the version is 0.
+const versionKey = "jetmesh.version"
+
+// versionedStream is the stream that has the versionKey.
+func (m *Manager) versionedStream() string { return kv.Stream(m.bus.Names.FloorsBucket()) }
+
+func withCurrentVersion(metadata map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, metadata)
+	all[versionKey] = strconv.Itoa(roster.StoreVersion)
+	return all
+}
+
+// An Upgrade is what applying the topology would do to the data that NATS has stored.
+type Upgrade struct {
+	From, To int      // versions; both are 0 if there is nothing to upgrade
+	Running  []string // the subscribers whose processes must stop first, sorted
+
+	metadata map[string]string
+}
+
+// Refusal returns an error if processes must stop first.
+func (u Upgrade) Refusal() error {
+	if len(u.Running) == 0 {
+		return nil
+	}
+	return fmt.Errorf("mesh: an earlier release still runs the handlers of %s: stop the relays and handlers, back up, and then upgrade", u.ListRunning())
+}
+
+// ListRunning names the first ten of Running.
+func (u Upgrade) ListRunning() string {
+	const most = 10
+	if len(u.Running) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(u.Running[:most], ", "), len(u.Running)-most)
+	}
+	return strings.Join(u.Running, ", ")
+}
+
+// PlanStreams returns the streams that applying t and hooks would create, and those that it would report as differing.
+func (m *Manager) PlanStreams(ctx context.Context, t meshtype.Topology, hooks meshtype.WebhookStreams) (missing []string, differing []*meshtype.TopologyError, err error) {
+	if err := m.checkTopology(ctx, t); err != nil {
+		return nil, nil, err
+	}
+	for _, want := range requiredStreams(t, m.bus.Names) {
+		s, err := m.bus.JS.Stream(ctx, want.Name)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			missing = append(missing, want.Name)
+			continue
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("mesh: look up stream %s: %w", want.Name, err)
+		}
+		if differs, ok := errors.AsType[*meshtype.TopologyError](m.compareOwnStream(want, s.CachedInfo().Config)); ok {
+			differing = append(differing, differs)
+		}
+	}
+	optional := []string{hookstream.Of(m.bus.Names).Failures()}
+	if !hooks.NoNewQueues {
+		optional = append(optional, hookstream.Of(m.bus.Names).Queues())
+	}
+	for _, name := range optional {
+		if _, err := m.bus.JS.StreamIfAllowed(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
+			missing = append(missing, name)
+		}
+	}
+	return missing, differing, nil
+}
+
+// PlanUpgrade returns the upgrade that applying the topology would make.
+func (m *Manager) PlanUpgrade(ctx context.Context) (Upgrade, error) {
+	stream, err := m.bus.JS.Stream(ctx, m.versionedStream())
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return Upgrade{}, nil
+	}
+	if err != nil {
+		return Upgrade{}, fmt.Errorf("mesh: look up stream %s: %w", m.versionedStream(), err)
+	}
+	u := Upgrade{To: roster.StoreVersion, metadata: stream.CachedInfo().Config.Metadata}
+	u.From, _ = strconv.Atoi(u.metadata[versionKey])
+	if u.From >= u.To {
+		return Upgrade{}, nil
+	}
+	u.Running, err = m.runByEarlierRelease(ctx)
+	return u, err
+}
+
+// upgrade brings the stored data to this release's version. Every way to apply the topology as an admin passes here, so
+// a conversion belongs here too, and must be repeatable. Afterwards, no process that starts late holds up an admin.
+func (m *Manager) upgrade(ctx context.Context) error {
+	u, err := m.PlanUpgrade(ctx)
+	if err != nil || u.From == u.To {
+		return err
+	}
+	if err := u.Refusal(); err != nil {
+		return err
+	}
+	err = m.bus.JS.SetStreamFields(ctx, m.versionedStream(), map[string]any{"metadata": withCurrentVersion(u.metadata)})
+	// An account that requires sizes refuses every change of a stream that has none, until --change gives it one.
+	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless {
+		return fmt.Errorf("mesh: store the version of stream %s: %w", m.versionedStream(), err)
+	}
+	return nil
+}
+
+// runByEarlierRelease returns the subscriptions that only processes of an earlier release run. A killed process stays in
+// the roster for minutes, so a subscription counts only if NATS sees it ask for messages, or take some.
+func (m *Manager) runByEarlierRelease(ctx context.Context) ([]string, error) {
+	processes, err := roster.List(ctx, kv.Open(m.bus.JS, m.bus.Names.FloorsBucket()), m.bus.Now())
+	if err != nil {
+		return nil, fmt.Errorf("mesh: list the running processes: %w", err)
+	}
+	earlier, current := map[string]bool{}, map[string]bool{}
+	for _, p := range processes {
+		for _, s := range p.Subscriptions {
+			if p.StoreVersion < roster.StoreVersion {
+				earlier[s.Name] = true
+			} else {
+				current[s.Name] = true
+			}
+		}
+	}
+	maps.DeleteFunc(earlier, func(name string, _ bool) bool { return current[name] })
+	if len(earlier) == 0 {
+		return nil, nil
+	}
+
+	before, err := m.durablesByName(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := retry.Sleep(ctx, time.Second); err != nil {
+		return nil, err
+	}
+	after, err := m.durablesByName(ctx)
+	if err != nil {
+		return nil, err
+	}
+	isRead := func(durable string) bool {
+		was, is := before[durable], after[durable]
+		return was != nil && is != nil && (is.NumWaiting > 0 || is.Delivered.Consumer != was.Delivered.Consumer)
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(earlier)), func(name string) bool {
+		return !isRead(m.bus.Names.OwnerDurable(name)) && !isRead(m.bus.Names.TapDurable(name))
+	}), nil
+}
+
+func (m *Manager) durablesByName(ctx context.Context) (map[string]*jetstream.ConsumerInfo, error) {
+	infos, _, err := m.bus.JS.Durables(ctx, m.bus.Names.EventsStream())
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil, nil
+	}
+	byName := map[string]*jetstream.ConsumerInfo{}
+	for _, info := range infos {
+		byName[info.Name] = info
+	}
+	return byName, err
+}
