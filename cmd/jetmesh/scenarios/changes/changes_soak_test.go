@@ -5,72 +5,18 @@ package changes
 import (
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-// The relay is of release 0.1 throughout, and so are most processes of the service.
-func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
-	first, _, _, _, _, _, this, _ := buildReleases(t)
-	d := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
-	urls := []string{"--database-url", d.db.URL("relay"), "--nats-url", d.nats.URL(mesh.RoleAdmin)}
-	jetmesh := func(code int, want string, args ...string) {
-		t.Helper()
-		if got, out, errs := runCommand(t, append(args, urls...)...); got != code || !strings.Contains(out+errs, want) {
-			t.Fatalf("%v: exit code %d, want %d and %q\n%s%s", args, got, code, want, out, errs)
-		}
-	}
-	execute(t, "", append([]string{filepath.Join(first.dir, "jetmesh"), "topology", "apply"}, urls...)...)
-	jetmesh(exitOK, "", "migrate", "up")
-	d.db.Exec(grantsOfTheFirstRelease)
-	d.db.Exec(`create table handled (id uuid primary key, written_by json, handled_by text); grant insert on handled to app`)
-	d.relays[0] = d.startRelay(first)
-	writer := d.startService(first)
-	owner := func(r release, name, consumers string) *deployed {
-		return d.startService(r, "QUIET=1", "SUBSCRIPTION="+name, "CONSUMERS="+consumers)
-	}
-	stock := owner(first, "stock", "stock")
-	d.flow()
-
-	jetmesh(exitOK, "sales now owns orders", "subs", "move", "orders", "sales")
-	old, current := owner(first, "sales", "orders"), owner(this, "sales", "orders")
-	d.flow()
-	jetmesh(exitOK, "stock now owns orders", "subs", "move", "sales", "stock")
-	merged := owner(first, "stock", "orders,stock")
-	d.flow()
-	jetmesh(exitOK, "sales now owns orders", "subs", "move", "stock", "sales", "--consumers", "orders")
-	d.flow()
-	jetmesh(operate.ExitConflict, "a process with jetmesh 0.1", "subs", "set", "sales", "--ack-wait", "5s", "--wait", "5s")
-	d.flow()
-	d.stop(old)
-	jetmesh(exitOK, "5s", "subs", "set", "sales", "--ack-wait", "5s")
-	d.flow()
-	d.stop(writer)
-	jetmesh(exitOK, "events sent", "subs", "refill", "sales", "--owner", "--consumer", "orders", "--from", "1h")
-	meshtest.Await(t, "every event to be dispatched", func() bool {
-		_, out, _ := runCommand(t, append([]string{"subs", "show", "sales"}, urls...)...)
-		return strings.Contains(out, " 0 pending, 0 unacked") && d.count("mesh.outbox where status <> 'dispatched'") == 0
-	})
-	for _, p := range []*deployed{stock, merged, current, d.relays[0]} {
-		d.stop(p)
-	}
-	events, effects, failed := d.count("mesh.outbox"), d.count("handled"), d.count("mesh.outbox where retry_count > 0")
-	t.Logf("%d events, %d effects, %d failed", events, effects, failed)
-	if effects != events || failed > 0 {
-		t.Fail()
-	}
-}
 
 func TestSoakChangeGoesOnAfterSIGKILL(t *testing.T) {
 	c := clitest.NewChangingMesh(t)

@@ -22,7 +22,7 @@ import (
 
 func TestChangeANewServiceGetsThePast(t *testing.T) {
 	c := clitest.NewChangingMesh(t)
-	c.Handle(mesh.On("mail", "order.created", func(context.Context, mesh.Delivery[clitest.Numbered]) error { return nil }))
+	c.Handle(mesh.Handle(mesh.Route[clitest.Numbered]{Consumer: "mail", Type: "order.created"}, func(context.Context, mesh.Delivery[clitest.Numbered]) error { return nil }))
 	oldest := c.AwaitStatus(c.WriteOne("mail", "order.created", ""), outbox.StatusDispatched)
 	c.Traffic("mail")
 	tap := mesh.Tap("search", c.Subscriptions("search", clitest.ServiceCode{Consumers: "mail", Inbox: c.Inbox()})[0])
@@ -30,7 +30,7 @@ func TestChangeANewServiceGetsThePast(t *testing.T) {
 	c.Handle(tap)
 	c.Works("search")
 	c.AwaitStatus(c.WriteOne("mail", "order.created", ""), outbox.StatusDispatched)
-	c.Jetmesh(exitOK, "has the events of mail from "+oldest.CreatedAt.UTC().Format(time.RFC3339), "subs", "refill", "search", "--consumer", "mail", "--from", "30d")
+	c.Jetmesh(exitOK, "has the events of mail from "+oldest.CreatedAt.UTC().Format(time.RFC3339), "subs", "resend", "search", "--subscriber", "mail", "--from", "30d")
 	c.EachOnce()
 }
 

@@ -65,7 +65,7 @@ func TestChangeACloneForTests(t *testing.T) {
 				}
 			}
 			c.Jetmesh(operate.ExitConflict, "may be the original", "outbox", "detach", "--yes")
-			c.Jetmesh(exitOK, "1 sagas deleted", "outbox", "detach", "--yes", "--database-url", url)
+			c.Jetmesh(exitOK, "1 saga deleted", "outbox", "detach", "--yes", "--database-url", url)
 			if clone.Count(outbox.StatusSkipped) == 0 || clone.Count(outbox.StatusPending) != 0 {
 				t.Error("the clone still has waiting events")
 			}

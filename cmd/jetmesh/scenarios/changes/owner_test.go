@@ -90,7 +90,7 @@ func TestChangeSplit(t *testing.T) {
 	c.AwaitStatus(replayed, outbox.StatusFailed)
 	c.Works("old")
 
-	c.Jetmesh(exitOK, "billing now owns bills", "subs", "move", "shop", "billing", "--consumers", "bills", "--no-inbox")
+	c.Jetmesh(exitOK, "billing now owns bills", "subs", "move", "shop", "billing", "--subscribers", "bills", "--no-inbox")
 	c.Works("old")
 	c.Deploy("new shop", clitest.ServiceCode{Name: "shop", Consumers: "orders"})
 	c.Deploy("billing", clitest.ServiceCode{Name: "billing", Consumers: "bills"})
@@ -152,13 +152,13 @@ func TestChangeMoveToAServiceWithAnotherDatabase(t *testing.T) {
 	move(operate.ExitDenied, "admin user", "--nats-url", c.Roles.URL(mesh.RoleHandler))
 	move(exitFailure, "run `jetmesh migrate up` there", "--to-inbox-url", url+"#empty")
 	move(operate.ExitConflict, "has no inbox note", "--inbox-url", url)
-	move(exitUsage, "must be among those of mail", "--consumers", "post")
+	move(exitUsage, "must be among those of mail", "--subscribers", "post")
 	move(operate.ExitConflict, "name that database by --outbox-url", "--to-inbox-url", url)
 	c.Works("old")
 	move(exitOK, "mailer now owns mail", "--to-inbox-url", url, "--outbox-url", url)
 	c.Deploy("new", clitest.ServiceCode{Name: "mailer", Consumers: "mail", Inbox: theirs})
 	c.Works("new")
-	c.Jetmesh(exitOK, "sent to mailer", "subs", "refill", "mailer", "--consumer", "mail", "--from", "1h", "--owner") // only the notes keep these from running
+	c.Jetmesh(exitOK, "sent to mailer", "subs", "resend", "mailer", "--subscriber", "mail", "--from", "1h", "--owner") // only the notes keep these from running
 	c.EachOnce()
 }
 

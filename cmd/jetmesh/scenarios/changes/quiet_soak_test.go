@@ -26,7 +26,7 @@ var quietFor = flag.Duration("quiet-for", 6*time.Minute, "how long the correct s
 // Two correct services run with retentions of a minute or two, through deploys and restarts of servers. The overview
 // reports nothing, apart from a server's outage, and the purges keep up. The log has the size of every table and stream.
 func TestSoakCorrectServicesRaiseNoAlarm(t *testing.T) {
-	this := buildRelease(t, "this", moduleDir(t), "shop")
+	this := buildThis(t, "shop")
 	c := newCompany(t, this)
 	c.serveFlags = strings.Fields("--retention 1m --topic-retention 1m --stream-retention 1m --inbox-retention 2m")
 	c.serviceFlags = []string{"-retention", "1m"}

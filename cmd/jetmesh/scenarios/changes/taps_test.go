@@ -77,7 +77,7 @@ func TestDoctorGivesTheRefillForATypeThatATapPassedOver(t *testing.T) {
 	c.AwaitStatus(sent, outbox.StatusDispatched)
 	awaitAnswered(c, 2)
 	// Without a handler a refill closes nothing, and its messages do not make duplicates of the next one's.
-	c.Jetmesh(exitOK, "1 events sent", "subs", "refill", "search", "--consumer", "mail", "--from", "1h", "--type", "order.paid")
+	c.Jetmesh(exitOK, "1 event sent", "subs", "resend", "search", "--subscriber", "mail", "--from", "1h", "--type", "order.paid")
 	awaitAnswered(c, 3)
 	advisedRefills(c, 0)
 	if found := passedOver(c, doctor.OK); len(found) != 1 || !strings.Contains(found[0].Found, "order.paid of mail, order.sent of mail") {
@@ -92,7 +92,7 @@ func TestDoctorGivesTheRefillForATypeThatATapPassedOver(t *testing.T) {
 	}
 	c.Jetmesh(exitOK, "0 events sent", append(refill, "--aggregate-id", "2")...)
 	advisedRefills(c, 1)
-	c.Jetmesh(exitOK, "1 events sent", refill...)
+	c.Jetmesh(exitOK, "1 event sent", refill...)
 	awaitEffects(c, paid, 1)
 	advisedRefills(c, 0)
 
@@ -121,13 +121,13 @@ func TestPassedOverEventsAreRefilledFromEachOutbox(t *testing.T) {
 	awaitAnswered(c, 2)
 	stop()
 	searchTap(c, "order.paid")
-	c.Jetmesh(exitOK, "1 events sent", advisedRefills(c, 2)[1]...)
+	c.Jetmesh(exitOK, "1 event sent", advisedRefills(c, 2)[1]...)
 	awaitEffects(c, ours, 1)
 	refill := advisedRefills(c, 1)[0]
 	if advice := passedOver(c, doctor.Warning)[0].Advice; !strings.Contains(advice, "--database-url of outbox") {
 		t.Errorf("want advice that names the outbox's --database-url, got %s", advice)
 	}
-	c.Jetmesh(exitOK, "1 events sent", append(refill, "--database-url", other.Pool.Config().ConnString())...)
+	c.Jetmesh(exitOK, "1 event sent", append(refill, "--database-url", other.Pool.Config().ConnString())...)
 	awaitEffects(c, theirs, 1)
 	advisedRefills(c, 0)
 }
@@ -142,7 +142,7 @@ func TestRefillOfATapMadeWithOnceForgetsNotes(t *testing.T) {
 				inbox = pgtest.Pool(t, meshtest.Migrate)
 			}
 			var failed atomic.Bool
-			tap := mesh.Tap("search", outbox.Once(inbox, "mail", "order.created", func(_ context.Context, _ pgx.Tx, d mesh.Delivery[clitest.Numbered]) error {
+			tap := mesh.Tap("search", outbox.Handle(outbox.New(inbox), mesh.Route[clitest.Numbered]{Consumer: "mail", Type: "order.created"}, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[clitest.Numbered]) error {
 				switch {
 				case d.AggregateID == "dead":
 					return mesh.Permanent(errors.New("never"))
@@ -158,7 +158,7 @@ func TestRefillOfATapMadeWithOnceForgetsNotes(t *testing.T) {
 			c.AwaitCount(outbox.StatusDispatched, 3)
 			awaitAnswered(c, 3)
 
-			refill := []string{"subs", "refill", "search", "--consumer", "mail", "--from", "1h"}
+			refill := []string{"subs", "resend", "search", "--subscriber", "mail", "--from", "1h"}
 			forget := append(slices.Clone(refill), "--forget-notes")
 			if elsewhere {
 				c.Jetmesh(exitOK, "--forget-notes and --inbox-url", refill...)
@@ -186,5 +186,5 @@ func TestRefillOfAnOrderedTapWarns(t *testing.T) {
 	tap := mesh.Tap("search", c.Subscriptions("search", clitest.ServiceCode{Consumers: "mail", Ordered: true})[0])
 	c.Check(c.Admin.Place(t.Context(), tap))
 	c.AwaitStatus(c.WriteOne("mail", "order.created", "1"), outbox.StatusDispatched)
-	c.Jetmesh(exitOK, "warning: search is ordered", "subs", "refill", "search", "--consumer", "mail", "--from", "1h")
+	c.Jetmesh(exitOK, "warning: search is ordered", "subs", "resend", "search", "--subscriber", "mail", "--from", "1h")
 }

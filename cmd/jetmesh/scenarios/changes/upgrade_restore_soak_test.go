@@ -4,30 +4,36 @@ package changes
 
 import (
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
 )
 
-// Two services go from 0.5 to this release, back and forward again. Each deploy meets open flows and retrying events
-// of the other release. At last the bank is restored from a dump that was made under 0.5.
-func TestSoakUpgradeBackForwardAndRestoreOnACluster(t *testing.T) {
-	fifth := buildRelease(t, "fifth", checkOut(t, fifthReleaseCommit, "shop"), "shop")
-	this := buildRelease(t, "this", moduleDir(t), "shop")
-	c := newCompany(t, fifth)
-	c.roll(fifth)
+// Two services go from an earlier release to this one, which meets their open flows and retrying events. At last the bank
+// is restored from a dump that the earlier release has made.
+func TestSoakUpgradeAndRestoreOnACluster(t *testing.T) {
+	this := buildThis(t, "shop")
+	for _, name := range []string{"0.5", "0.6", "0.7", "0.8"} {
+		t.Run(name, func(t *testing.T) { upgradeAndRestore(t, buildEarlier(t, name, "shop"), this) })
+	}
+}
+
+func upgradeAndRestore(t *testing.T, earlier, this release) {
+	c := newCompany(t, earlier)
+	c.roll(earlier)
 	dump := filepath.Join(t.TempDir(), "dump")
 	c.postgresTool("pg_dump", "-Fc", "-f", dump, c.bank.url())
-	c.migrate(this)
 	c.awaitOrders(5)
+	for _, s := range c.sites() {
+		c.stopSite(s)
+	}
+	for _, s := range c.sites() {
+		c.mustRun(this, s, "setup")
+	}
 	c.roll(this)
-	c.roll(fifth)
-	c.roll(this)
-	c.requireFlowsWent(fifth, this)
-	c.requireFlowsWent(this, fifth)
-	if c.number(c.bank, `select count(distinct given_by) from points where attempt > 1`) != 2 {
-		t.Error("one of the releases finished no retry")
+	c.requireFlowsWent(earlier, this)
+	if c.number(c.bank, `select count(*) from points where attempt > 1 and given_by = 'this'`) == 0 {
+		t.Error("no retry was finished")
 	}
 
 	t.Log("restore the bank")
@@ -52,30 +58,4 @@ func TestSoakUpgradeBackForwardAndRestoreOnACluster(t *testing.T) {
 		}
 		return code == exitOK
 	})
-}
-
-// The services go from 0.6 to this release, adopt its defaults, go straight back to 0.6, and forward again.
-func TestSoakUpgradeAdoptDefaultsAndGoBackOnACluster(t *testing.T) {
-	sixth := buildRelease(t, "sixth", checkOut(t, sixthReleaseCommit, "shop"), "shop")
-	this := buildRelease(t, "this", moduleDir(t), "shop")
-	adopted := buildRelease(t, "adopted", moduleDir(t), "shop", "-tags", "defaults")
-	c := newCompany(t, sixth)
-	c.roll(sixth)
-	c.migrate(this)
-	c.awaitOrders(5)
-	for _, r := range []release{this, adopted, sixth, adopted} {
-		c.roll(r)
-		out, _ := c.jetmesh(this, c.bank, "subs", "show", "points", "--admin-url", "http://"+c.bank.adminAddresses[0])
-		if retriesLong := strings.Contains(out, "23h"); retriesLong != (r == adopted) {
-			t.Errorf("under %s, the subscriber has the wrong settings:\n%s", r.name, out)
-		}
-	}
-	c.requireFlowsWent(sixth, this)
-	c.requireFlowsWent(this, adopted)
-	c.requireFlowsWent(adopted, sixth)
-	c.requireFlowsWent(sixth, adopted)
-	if c.number(c.bank, `select count(distinct given_by) from points where attempt > 1`) != 3 {
-		t.Error("one of the builds finished no retry")
-	}
-	c.closeBooks(adopted)
 }

@@ -1,4 +1,4 @@
-// Command service writes events and handles them, until SIGTERM. Tests build it with every release, so it keeps to the API of 0.1.
+// Command service writes events and handles them, until SIGTERM.
 //
 // It records events in table handled, whose key makes it fail when an event has its effect twice.
 package main
@@ -47,11 +47,10 @@ func run() error {
 	}
 	release := os.Getenv("RELEASE")
 	for consumer := range strings.SplitSeq(cmp.Or(os.Getenv("CONSUMERS"), "orders"), ",") {
-		s := outbox.OnceRaw(pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		s := outbox.Handle(outbox.New(pool), mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			_, err := tx.Exec(ctx, `insert into handled (id, written_by, handled_by) values ($1, $2, $3)`, d.ID, string(d.Data), release)
 			return err
 		})
-		s.Name = cmp.Or(os.Getenv("SUBSCRIPTION"), consumer)
 		m.Handle(s)
 	}
 	running, end := context.WithCancel(ctx)
@@ -75,7 +74,7 @@ func write(ctx context.Context, pool *pgxpool.Pool, release string) error {
 		case <-tick.C:
 		}
 		err := pgx.BeginFunc(context.WithoutCancel(ctx), pool, func(tx pgx.Tx) error {
-			_, err := outbox.Write(context.WithoutCancel(ctx), tx, mesh.Event{Consumer: "orders", Type: "order.created", AggregateType: "order", AggregateID: "1",
+			_, err := outbox.New(pool).Write(context.WithoutCancel(ctx), tx, mesh.Event{Consumer: "orders", Type: "order.created", AggregateType: "order", AggregateID: "1",
 				Payload: []byte(`"` + release + `"`)})
 			return err
 		})

@@ -1,5 +1,4 @@
-// Command shop runs one of two correct services, "shop" or "bank", until SIGTERM. Tests also build it with release 0.5,
-// so it keeps to that API.
+// Command shop runs one of two correct services, "shop" or "bank", until SIGTERM.
 //
 // The shop starts a flow for each order, which charges it at the bank and awaits its shipment. The bank also gives
 // points for each order. No table of the bank has a key, so an effect that happens twice shows as two rows.
@@ -33,9 +32,6 @@ var (
 	retention = flag.Duration("retention", 0, "how long a finished flow is kept")
 	isClosed  = flag.Bool("closed", false, "take no new orders")
 )
-
-// adoptDefaults is replaced in a build with the tag "defaults".
-var adoptDefaults = func(*service.Config) {}
 
 type order struct{ ID int }
 
@@ -76,7 +72,6 @@ func run(name string) error {
 		cfg.Subscriptions = []mesh.Subscription{flows.Subscription()}
 		go sell(ctx, box, flows)
 	}
-	adoptDefaults(&cfg)
 	s, err := service.New(cfg)
 	if err != nil {
 		return err
