@@ -27,13 +27,13 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 
 	t.Log("nothing is upgraded while 0.8 runs")
 	plan := early.operate(this, exitOK, "from version 49 to", "setup", "--dry-run")
-	for _, want := range []string{"version 50: ", "the data in NATS", "Running: the relay ", "Running: the handlers of orders, stock", "Next: stop the relays"} {
+	for _, want := range []string{"version 50: ", "the data in NATS", "Running: the relay ", "Running: the handlers of jetmesh-commands, orders, stock", "Next: stop the relays"} {
 		if !strings.Contains(plan, want) {
 			t.Errorf("the dry run lacks %q:\n%s", want, plan)
 		}
 	}
-	early.operate(this, exitFailure, "still runs the handlers of orders, stock", "setup")
-	early.operate(this, exitFailure, "still runs the handlers of orders, stock", "topology", "apply")
+	early.operate(this, exitFailure, "still runs the handlers of jetmesh-commands, orders, stock", "setup")
+	early.operate(this, exitFailure, "still runs the handlers of jetmesh-commands, orders, stock", "topology", "apply")
 	early.operate(this, exitFailure, "still works on schema mesh: stop the relays", "migrate", "up")
 	early.operate(last, exitOK, "is at this program's version", "migrate", "validate")
 	early.awaitMore("handled")

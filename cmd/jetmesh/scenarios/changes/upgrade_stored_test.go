@@ -248,7 +248,7 @@ func (d *depot) storeWork(r release) (asked map[string]any) {
 	d.remote(r, "rules create --name each --source outbox.dispatch-failed --to webhook:"+d.receiver.URL+"/notice")
 	d.remote(r, "rules create --name people --source outbox.dispatch-failed --to alert:"+d.receiver.URL+"/alert")
 
-	meshtest.Await(d.t, "the endpoints to run", func() bool { return strings.Count(d.remote(r, "subs ls"), "webhook-") >= 2 })
+	d.awaitLine(server, "subscribers changed") // the endpoints get only the events from now on
 	program := d.start(r, "depot", append(d.env, "JETMESH_COMPAT=debounce-key"), "-hold")
 	d.awaitLine(program, "depot: written")
 	d.awaitRow(`effects where name = 'mail handled'`)
