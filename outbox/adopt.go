@@ -46,7 +46,7 @@ func (e *AdoptionError) Error() string {
 }
 
 // Adoption returns what [Operator.Adopt] would do, or an [AdoptionError]. The outbox knows its original's source ids.
-// further names additional ones, such as an id that a relay of release 0.1 did not record. An original that was
+// further names additional ones, such as an id that table meta has not recorded. An original that was
 // replaced takes its own ids back.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
 	for _, id := range further {

@@ -8,7 +8,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A relay before 0.3 sends the stored tracestate whole, and a handler before 0.3 passes it on to the events that it writes.
+// A stored message may have the row's whole tracestate, with the cause in it.
 func TestTheCauseIsNeitherSentNorInherited(t *testing.T) {
 	t.Parallel()
 	e := meshtest.Event("orders")

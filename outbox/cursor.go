@@ -16,8 +16,7 @@ type pagePosition struct {
 	at  time.Time // the row's sort time; zero if unknown, or if the list is sorted by seq
 }
 
-// A cursorDoc is a decoded cursor: the position of the next page and a hash of its filter. First-release programs read
-// cursors too, and ignore At.
+// A cursorDoc is a decoded cursor: the position of the next page and a hash of its filter.
 type cursorDoc struct {
 	Version int    `json:"v"`
 	Before  int64  `json:"s"`
@@ -25,26 +24,18 @@ type cursorDoc struct {
 	Filter  []byte `json:"f"`
 }
 
-// hash identifies a query in its cursors. A query that a [Filter] can express hashes as that filter, so its cursors
-// stay valid for first-release programs.
+// hash identifies a query in its cursors.
 func (q *Query) hash() []byte {
-	var data []byte // a Filter and a Query always encode
-	if f, ok := q.filter(); ok {
-		f.CreatedFrom = f.CreatedFrom.UTC()
-		f.CreatedTo = f.CreatedTo.UTC()
-		data, _ = json.Marshal(f)
-	} else {
-		all := *q
-		all.CreatedFrom = q.CreatedFrom.UTC()
-		all.CreatedTo = q.CreatedTo.UTC()
-		all.WrittenFrom = q.WrittenFrom.UTC()
-		all.WrittenTo = q.WrittenTo.UTC()
-		all.FailedFrom = q.FailedFrom.UTC()
-		for _, list := range []*[]string{&all.Statuses, &all.Consumers, &all.Types, &all.AggregateTypes, &all.ErrorCodes, &all.Fingerprints, &all.States} {
-			*list = slices.Sorted(slices.Values(*list))
-		}
-		data, _ = json.Marshal(all)
+	all := *q
+	all.CreatedFrom = q.CreatedFrom.UTC()
+	all.CreatedTo = q.CreatedTo.UTC()
+	all.WrittenFrom = q.WrittenFrom.UTC()
+	all.WrittenTo = q.WrittenTo.UTC()
+	all.FailedFrom = q.FailedFrom.UTC()
+	for _, list := range []*[]string{&all.Statuses, &all.Consumers, &all.Types, &all.AggregateTypes, &all.ErrorCodes, &all.Fingerprints, &all.States} {
+		*list = slices.Sorted(slices.Values(*list))
 	}
+	data, _ := json.Marshal(all) // a Query always encodes
 	sum := sha256.Sum256(data)
 	return sum[:8]
 }

@@ -88,7 +88,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 		ours = err == nil
 	}
-	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // releases before 0.3 did not store the sequence
+	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // a stored dead letter may lack its sequence
 		if r, _, err := o.schema().Get(ctx, o.db(), letter.ID); err == nil {
 			letter.Sequence = r.Seq
 		}

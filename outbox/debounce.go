@@ -84,7 +84,7 @@ func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, no
 		plain.headers = append(plain.headers, in.headers[i])
 		plainAt = append(plainAt, i)
 	}
-	// Writers of 0.4 sort by the aggregate's id, and may lock the same rows.
+	// A write may join a waiting event whose key is the aggregate's id alone, so the order leaves out the aggregate's type.
 	lockOrder := func(i int) string { return strings.TrimPrefix(in.debounces[i].Key, in.events[i].AggregateType+"\x1f") }
 	slices.SortStableFunc(debouncedAt, func(i, j int) int {
 		a, b := &in.events[i], &in.events[j]

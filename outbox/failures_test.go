@@ -131,7 +131,7 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 	}
 }
 
-// What had failed before the table of failures was made is in it, too, and so is what programs of release 0.1 write.
+// What had failed before the table of failures was made is in it, too.
 func TestMigrateTakesOverFailures(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))

@@ -55,8 +55,8 @@ func TestVariantsKeepStatusCodesInPostgresAndInGo(t *testing.T) {
 	}
 }
 
-// Relays and erasers before 0.3 only update the outbox's rows.
-func TestFailuresOfOlderProgramsHaveVariantsAndAreSearched(t *testing.T) {
+// Half of the failures were stored before the schema had variants.
+func TestStoredAndNewFailuresHaveVariantsAndAreSearched(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	conn := connect(t, env.Pool.Config().ConnString())

@@ -7,14 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -226,8 +224,8 @@ func (o Operator) checkNoOpenFlow(ctx context.Context, u Unwanted) error {
 	}
 	var here, open bool
 	err := o.db().QueryRow(ctx, o.schema().SQL(selectFlows), definition, flowstate.IncludesOwnTypes(u.Types), u.Types).Scan(&here, &open)
-	if err != nil && anydriver.SQLState(err) != pgerrcode.UndefinedTable { // a schema before 0.3 has no flows
-		return fmt.Errorf("outbox: look for flows of %s: %w", definition, err)
+	if err != nil {
+		return fmt.Errorf("outbox: look for flows of %s: %w", definition, o.schema().explainMissing(err))
 	}
 	list := "`jetmesh sagas flows --waiting 0s --name " + definition + "` lists them"
 	if open {

@@ -50,7 +50,7 @@ on conflict do nothing
 returning ` + insertedColumns
 
 // insertedColumns are returned for each new event. The id and the time come as text, which pgx scans into strings
-// fastest. The last is true if an insert of the transaction has left a sleeping relay for [InTx] to wake.
+// fastest. The last is true if an insert of the transaction has left a sleeping relay for [Client.InTx] to wake.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex'), (current_setting('jetmesh.wake', true) = 'on') is true`
 
 // fromStateIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before

@@ -54,24 +54,3 @@ func (f Filter) query() Query {
 	return Query{Statuses: listOf(f.Status), Consumers: listOf(f.Consumer), Types: listOf(f.Type), AggregateTypes: listOf(f.AggregateType), AggregateID: f.AggregateID,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceID, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo}
 }
-
-// filter converts the query to an equivalent Filter. ok is false if there is none.
-func (q *Query) filter() (f Filter, ok bool) {
-	if q.hasFailureFilter() || len(q.States) > 0 || q.Tenant != "" || q.hasWrittenFilter() {
-		return f, false
-	}
-	f = Filter{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo}
-	for _, v := range []struct {
-		to   *string
-		from []string
-	}{{&f.Status, q.Statuses}, {&f.Consumer, q.Consumers}, {&f.Type, q.Types}, {&f.AggregateType, q.AggregateTypes}} {
-		switch len(v.from) {
-		case 0:
-		case 1:
-			*v.to = v.from[0]
-		default:
-			return f, false
-		}
-	}
-	return f, true
-}

@@ -103,7 +103,7 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 }
 
 func (s Schema) restoreMeta(ctx context.Context, conn anydriver.Conn, source string) error {
-	var hasUnowned bool // the schema may predate column unowned_from
+	var hasUnowned bool // meta is restored before the migrations, which may have yet to add unowned_from
 	err := anydriver.QueryRow(ctx, conn, s.SQL(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`), nil, &hasUnowned)
 	if err == nil {
 		statement := strings.NewReplacer("{{column}}", "", "{{value}}", "").Replace(restoreMeta)

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgerrcode"
-
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
@@ -125,7 +123,7 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 }
 
 // isMarkedBy reports whether the database's mark shows that the subscription runs there. The mark outlasts the notes of an
-// idle subscriber. A mark that cannot be read, as in an older schema, proves nothing.
+// idle subscriber. A mark that cannot be read proves nothing.
 func (s *moveStore) isMarkedBy(ctx context.Context, subscription string) bool {
 	store := marks.In(meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket, s.op.Mesh.Now)
 	keeper := marks.Keeper{Store: store, DB: markedDatabase(s.Inbox)}
@@ -172,10 +170,10 @@ func (s *moveStore) refuseLeavingFlows(ctx context.Context, consumers []string) 
 	}
 	var open, home string
 	switch err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(selectOpenDefinition), definitions).Scan(&open, &home); {
-	case store.SQLState(err) == pgerrcode.UndefinedTable, err == nil && open == "": // a schema before 0.3 has no flows
+	case err == nil && open == "":
 		return nil
 	case err != nil:
-		return fmt.Errorf("outbox: look for flows in %s: %w", s.Inbox.name(), err)
+		return fmt.Errorf("outbox: look for flows in %s: %w", s.Inbox.name(), s.Inbox.Schema.explainMissing(err))
 	}
 	toHome, err := identity.Home(ctx, s.ToInbox.db(), s.ToInbox.Schema)
 	if err != nil {
@@ -301,11 +299,10 @@ func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []s
 		var open bool
 		looked := time.Now()
 		switch err := d.db().QueryRow(ctx, d.Schema.SQL(selectHandoverPending), consumers).Scan(&open); {
-		case store.SQLState(err) == pgerrcode.UndefinedColumn, err == nil && !open:
-			// A schema that predates these columns has no events to hand over.
+		case err == nil && !open:
 			return nil
 		case err != nil:
-			return fmt.Errorf("outbox: look for unowned events in %s: %w", d.name(), err)
+			return fmt.Errorf("outbox: look for unowned events in %s: %w", d.name(), d.Schema.explainMissing(err))
 		case time.Since(began) > s.move.Wait:
 			return refuseMove("ordered subscription %s has not finished the events written to %s before it owned their consumer: nothing was changed; "+
 				"let it catch up, or skip those events, then try again", s.move.From, d.name())

@@ -26,7 +26,7 @@ func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return 
 
 func (private) RefuseReplaced(ctx context.Context, o Operator) error { return o.refuseReplaced(ctx) }
 
-func (private) Refill(ctx context.Context, o Operator, subscription, consumer string, from, to time.Time, opts RefillOptions, _ bool) (Refilled, int, error) {
+func (private) Refill(ctx context.Context, o Operator, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, int, error) {
 	done, err := o.refill(ctx, subscription, consumer, from, to, opts)
 	return done.Refilled, done.sentEarlier, err
 }
@@ -42,10 +42,6 @@ func (private) CopyNotes(ctx context.Context, o Operator, from, to, consumer str
 
 func (private) RecordedOutbox(metadata map[string]string) identity.Recorded {
 	return relay.RecordedOutbox(metadata)
-}
-
-func (private) RepairsSubscribers(metadata map[string]string) bool {
-	return relay.RepairsSubscribers(metadata)
 }
 
 // anyClient is a [Client] of any transaction type.

@@ -301,18 +301,18 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 	}
 }
 
-// releasedGrants are a service's grants in the manual of release 0.2.
-const releasedGrants = `create role %[1]s; grant usage on schema shop to %[1]s; grant select on shop.meta to %[1]s;
+// writerGrants are the grants of a service that uses no topics.
+const writerGrants = `create role %[1]s; grant usage on schema shop to %[1]s; grant select on shop.meta to %[1]s;
 	grant select, insert on shop.outbox to %[1]s; grant select, insert, update, delete on shop.scheduled to %[1]s`
 
-func TestServiceWithReleasedGrantsPublishesAfterTheUpgrade(t *testing.T) {
+func TestMigrationGrantsPublishingToWriters(t *testing.T) {
 	t.Parallel()
 	ctx, conn, schema := t.Context(), connect(t, pgtest.URL(t, nil)), outbox.Schema("shop")
 	run := func(sql string) { t.Helper(); _, err := conn.Exec(ctx, sql); requireNoError(t, err) }
 	upgraded, granted := "upgraded_"+uuid.NewString()[:8], "granted_"+uuid.NewString()[:8]
 	requireNoError(t, errors.Join(schema.Migrate(ctx, conn), schema.MigrateDown(ctx, conn, 21, false)))
 	requireText(t, conn, `select count(*)::text from pg_proc where proname = 'publish'`, "0")
-	run(fmt.Sprintf(releasedGrants, upgraded) + `; select shop.schedule(now() + interval '1 day', 'c', 't', 'a', '1', '{}', idempotency_key => 'stored')`)
+	run(fmt.Sprintf(writerGrants, upgraded) + `; select shop.schedule(now() + interval '1 day', 'c', 't', 'a', '1', '{}', idempotency_key => 'stored')`)
 	withoutTopics := func() {
 		t.Helper()
 		if page, err := schema.ListScheduled(ctx, conn, outbox.ScheduledFilter{}, 0, ""); err != nil || len(page.Items) != 1 {
@@ -322,9 +322,8 @@ func TestServiceWithReleasedGrantsPublishesAfterTheUpgrade(t *testing.T) {
 			t.Fatalf("got %v, want ErrNotScheduled", err)
 		}
 	}
-	withoutTopics() // the tables do not exist
 	requireNoError(t, schema.Migrate(ctx, conn))
-	run(fmt.Sprintf(releasedGrants, granted) + `; set role ` + granted)
+	run(fmt.Sprintf(writerGrants, granted) + `; set role ` + granted)
 	withoutTopics() // the role may not use them
 	publish := func(tx pgx.Tx) error {
 		_, err := outbox.New(nil).WithSchema(schema).Publish(ctx, tx, placedTopic.New("O-1", placedOrder{1}))

@@ -54,8 +54,6 @@ type Query struct {
 	FailedFrom   time.Time // earliest time of the last failure, inclusive
 	LatestFailed bool      // sorts by the last failure, the latest first
 
-	// The JSON tags keep the cursor hash unchanged when these fields are empty, so programs before 0.3 accept those cursors.
-
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
 	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive
 	// Planned selects, if true, the events that their handler has postponed, and otherwise all but those. An ordered

@@ -252,9 +252,8 @@ func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionSta
 
 func (o Operator) countPurgedCopies(ctx context.Context, consumer string, from, to time.Time, opts RefillOptions) (n int, err error) {
 	err = o.db().QueryRow(ctx, o.schema().SQL(topiclog.CountPurgedCopies), consumer, from, to, opts.Types, opts.AggregateType, opts.AggregateID).Scan(&n)
-	state := store.SQLState(err)
-	if err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InsufficientPrivilege { // only users of topics need their tables and grants
-		return 0, fmt.Errorf("outbox: count the purged copies of %s: %w", consumer, err)
+	if err != nil && store.SQLState(err) != pgerrcode.InsufficientPrivilege { // only users of topics need their grants
+		return 0, fmt.Errorf("outbox: count the purged copies of %s: %w", consumer, o.schema().explainMissing(err))
 	}
 	return n, nil
 }

@@ -104,7 +104,7 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	return checked.commitReplacement(ctx, r, edit.applyTo(&original), holds)
 }
 
-// The column duplicate_of links the original to its replacement, so programs before 0.3 show the link too.
+// The column duplicate_of links the original to its replacement.
 const skipReplaced = `
 update {{schema}}.outbox set status = 'skipped', tracked_status = 'skipped', generation = $2, attempt = 0, duplicate_of = $3,
 	error_code = nullif($5, ''), error_message = nullif($6, ''), retry_count = greatest(retry_count, $4), next_retry_at = null, updated_at = now(), settled_at = now()

@@ -232,8 +232,8 @@ func (s Schema) changeIn(ctx context.Context, db anydriver.Querier, table, privi
 	return false, err
 }
 
-// ifScheduledPublishes calls query if table topic_scheduled exists and the role has the privilege on it. It asks first,
-// because a service that uses no topics may lack the table or the grant, and an error would abort its transaction.
+// ifScheduledPublishes calls query if the role has the privilege on table topic_scheduled. It asks first,
+// because a service that uses no topics may lack the grant, and an error would abort its transaction.
 func (s Schema) ifScheduledPublishes(ctx context.Context, db anydriver.Querier, privilege string, query func() error) error {
 	allowed, err := s.queryScheduled(ctx, db, `select 1 from to_regclass('{{schema}}.topic_scheduled') t
 		where has_table_privilege(t, 'select') and has_table_privilege(t, $1::text)`, []any{privilege}, scanNothing)

@@ -49,7 +49,7 @@ func (q search) postponed(ctx context.Context, waiting Query) (items []Row, next
 	return items, next, err
 }
 
-// waitsOf reads why rows wait. Before 0.8, only table failure knows of a postponement.
+// waitsOf reads why rows wait. A row without a stored wait may be postponed according to table failure.
 var waitsOf = `
 select o.seq, coalesce(` + eventstate.WaitSQL + `, 'postponed'), o.wait_since is not null and ` + eventstate.WaitSQL + ` is not null,
 	` + store.HexTimes("case when "+eventstate.WaitSQL+" is not null and o.wait_since is not null then o.wait_since else coalesce(f.first_failed_at, o.updated_at) end") + `

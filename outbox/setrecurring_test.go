@@ -215,7 +215,6 @@ func TestDeployLeavesAScheduleThatIsBeingSet(t *testing.T) {
 	}
 }
 
-// Relays of 0.4 follow the rows of mesh.recur.
 func TestGoAndSQLSetTheSameRow(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -90,7 +90,7 @@ func awaitRegistered(t *testing.T, store subscribers.Store, consumer, eventType 
 	return sub
 }
 
-// Relay and handlers have the NATS permissions of release 0.1.
+// Relay and handlers have the fewest NATS permissions that a deployed nats.conf may give them.
 func TestLateSubscriberGetsHistoryAndThenLiveEventsInOrder(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartFirstReleaseRoles(t)

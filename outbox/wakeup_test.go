@@ -41,7 +41,7 @@ func waysToWrite(t *testing.T, pool *pgxpool.Pool) map[string]func() error {
 	return map[string]func() error{
 		"Write": func() error { return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return inTx(ctx, tx) }) },
 		"InTx":  func() error { return outbox.New(pool).InTx(ctx, inTx) },
-		"WriteMany": func() error {
+		"Write of several": func() error {
 			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 				_, err := outbox.New(nil).Write(ctx, tx, meshtest.Event("orders"), meshtest.Event("orders"))
 				return err
@@ -53,7 +53,7 @@ func waysToWrite(t *testing.T, pool *pgxpool.Pool) map[string]func() error {
 				return err
 			})
 		},
-		"WriteSQL": func() error {
+		"Write with database/sql": func() error {
 			tx, err := db.BeginTx(ctx, &sql.TxOptions{})
 			if err != nil {
 				return err

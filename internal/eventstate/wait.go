@@ -3,7 +3,7 @@ package eventstate
 import "time"
 
 // A Wait says why an event that has reached its subscriber waits for another run. The handler's process decides that,
-// and it is stored in outcomes, failure records and rows. Programs before 0.8 store none.
+// and it is stored in outcomes, failure records and rows. Stored ones may have none.
 type Wait string
 
 // The kinds of waits. Only a retry has cost an attempt.
@@ -22,7 +22,7 @@ func (w Wait) IsPlanned() bool { return w == WaitPostponed || w == WaitCancelled
 const PlannedSQL = WaitSQL + ` in ('postponed', 'cancelled')`
 
 // WaitSQL is the SQL expression for the wait of outbox row o, or null. A wait holds until the row is settled, or gets a
-// later generation or attempt. So no other statement has to clear it, and neither does a relay before 0.8.
+// later generation or attempt. So no other statement has to clear it.
 const WaitSQL = `(case when o.status in ('pending', 'dispatching', 'failed') and o.wait_after >= array[o.generation, o.attempt]
 	and (o.status <> 'failed' or o.next_retry_at is not null) then o.wait_kind end)`
 

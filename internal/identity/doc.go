@@ -20,6 +20,6 @@
 //
 // A copy shares its source id and its events' ids with its original. So a change that one of them makes in the mesh
 // would reach the other's events. In package outbox, the steps that make such changes are methods of checkedOperator,
-// which an operation gets from the check for a copy or a replaced database. Some released operations allow a copy; see the
+// which an operation gets from the check for a copy or a replaced database. Some operations allow a copy; see the
 // table in operations_test.go.
 package identity

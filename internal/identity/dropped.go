@@ -17,7 +17,7 @@ const ServerSetting = "jetmesh.server"
 const PlaceSQL = `concat_ws(' ', current_database(), '{{schema}}', split_part({{schema}}.home(), '/', 1),
 	coalesce(nullif(current_setting('` + ServerSetting + `', true), ''), extract(epoch from pg_postmaster_start_time())::text))`
 
-// A Recorded is what an outbox's latest relay has stored in NATS. Relays before 0.7 leave some fields empty.
+// A Recorded is what an outbox's latest relay has stored in NATS. A stored record may lack Schema, Place, Table and Holder.
 type Recorded struct {
 	Home, Schema string
 	Place        string // see [PlaceSQL]

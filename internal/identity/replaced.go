@@ -19,7 +19,7 @@ import (
 func bucket(m *mesh.Mesh) *kv.Bucket { return kv.Open(m.JetStream(), m.Names.FloorsBucket()) }
 
 // Lost returns the outbox's source ids that another database has adopted. A database that NATS does not list keeps its
-// ids, because release 0.4 notes no adoption. m may be nil.
+// ids, because its adoption may not have been noted. m may be nil.
 func (o Outbox) Lost(ctx context.Context, m *mesh.Mesh) (lost []string, err error) {
 	if o.Moved || m == nil {
 		return nil, nil

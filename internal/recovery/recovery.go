@@ -50,7 +50,6 @@ type knownOutbox struct {
 	name     string
 	recorded identity.Recorded
 	active   bool
-	repairs  bool // its latest relay takes part in repairs
 }
 
 // database implements [marks.Database].
@@ -145,7 +144,10 @@ func (s *survey) approve(all *marks.Losses) {
 			l.ApprovedAt = cmp.Or(l.ApprovedAt, now)
 		}
 		if !l.ApprovedAt.IsZero() { // a doubt that no relay can check would keep the loss open
-			maps.DeleteFunc(l.Parts, func(source string, p *marks.Part) bool { return !p.Proven && !p.Asked && !s.outboxes[source].repairs })
+			maps.DeleteFunc(l.Parts, func(source string, p *marks.Part) bool {
+				_, known := s.outboxes[source]
+				return !p.Proven && !p.Asked && !known
+			})
 		}
 	}
 	all.Settle(now)
@@ -222,7 +224,6 @@ func (s *survey) readOutboxes(ctx context.Context) error {
 			s.outboxes[source] = knownOutbox{
 				recorded: outboxaccess.Private.RecordedOutbox(info.Config.Metadata),
 				active:   info.NumWaiting+info.NumAckPending > 0,
-				repairs:  outboxaccess.Private.RepairsSubscribers(info.Config.Metadata),
 			}
 		}
 	}
@@ -338,7 +339,7 @@ func (s *survey) toAsk(l *marks.Loss) (sources []string) {
 		return nil
 	}
 	for source, p := range l.Parts {
-		if o := s.outboxes[source]; o.repairs && !p.Asked && !p.Refilled && (p.Proven || l.Counter > 0 || o.active) {
+		if o, known := s.outboxes[source]; known && !p.Asked && !p.Refilled && (p.Proven || l.Counter > 0 || o.active) {
 			sources = append(sources, source)
 		}
 	}

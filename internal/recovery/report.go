@@ -83,7 +83,7 @@ func (r Report) OutOfOrder(subscription string) bool {
 }
 
 // Against returns the report, compared with the one that an operator has approved. A repair that covers less than was
-// planned is incomplete. Programs of 0.6 can shorten a stored period.
+// planned is incomplete.
 func (r Report) Against(plan Report) Report {
 	r.Subscribers = slices.Clone(r.Subscribers)
 	for _, planned := range plan.Subscribers {
@@ -218,11 +218,7 @@ func (row *Subscriber) count(p *marks.Part, outbox string) {
 // problemOf says why the events of one outbox do not come back, or returns "".
 func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 	p := l.Parts[source]
-	o, known := s.outboxes[source]
-	refill := func(flag string, from time.Time) string {
-		return fmt.Sprintf("with the database of outbox %s, run `jetmesh subs resend %s %s--subscriber %s --from %s`",
-			name, l.Subscription, flag, l.Consumer, stamp(from.Add(-marks.Margin)))
-	}
+	_, known := s.outboxes[source]
 	switch {
 	case !p.Missing():
 		return ""
@@ -236,9 +232,8 @@ func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 	case !known:
 		return fmt.Sprintf("Outbox %s has left the mesh, so the effects of its events are still missing.", name)
 	case l.Tap:
-		return "It is a tap: " + refill("", l.Since.Add(-marks.TapLag)) + "."
-	case !o.repairs:
-		return fmt.Sprintf("The relay of outbox %s is from before 0.6. Upgrade it and repeat this command, or, %s.", name, refill("--owner ", l.Since))
+		return fmt.Sprintf("It is a tap: with the database of outbox %s, run `jetmesh subs resend %s --subscriber %s --from %s`.",
+			name, l.Subscription, l.Consumer, stamp(l.Since.Add(-marks.TapLag-marks.Margin)))
 	}
 	return ""
 }

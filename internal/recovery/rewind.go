@@ -14,7 +14,7 @@ import (
 )
 
 // A database that only publishes has no mark. Its relay's lease shows a restore instead, until a relay has run there again.
-// That relay stores the period, unless it is of 0.7. So an operator's command stores what it has seen too, for later runs
+// That relay stores the period. An operator's command may come first, so it stores what it has seen too, for later runs
 // and for the outbox's subscribers.
 
 // A rewind is the period whose events an outbox has lost in its latest restores. It is stored; keep its JSON.

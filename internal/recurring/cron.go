@@ -56,8 +56,8 @@ func (f field) value(text string) int {
 	return slices.Index(f.words, strings.ToLower(text))
 }
 
-// Respell returns an expression as it is stored, which is a form that relays of 0.4 parse: they know Sunday only as the
-// first day of the week. What they parse already stays as it is. The trigger recurring_respelled does the same.
+// Respell returns an expression as it is stored: with Sunday only as the first day of the week. Any other text stays
+// as it is, since a changed text is a new version of the schedule. The trigger recurring_respelled does the same.
 func Respell(expression string) string {
 	parts := strings.Fields(expression)
 	if len(parts) == 1 && strings.HasPrefix(parts[0], "@") {
@@ -97,7 +97,7 @@ func respellSunday(item string) string {
 
 var weekdaysSyntax = regexp.MustCompile(`^(?i)(0?[0-7]|sun|mon|tue|wed|thu|fri|sat)(-(0?[07]|sun))?(/[1-9][0-9]?)?$`)
 
-// checkRanges refuses what the parser accepts, but crontab and relays of 0.4 do not, such as the hours 22-2.
+// checkRanges refuses what the parser accepts, but crontab does not, such as the hours 22-2.
 func checkRanges(expression string) error {
 	parts := strings.Fields(expression)
 	if len(parts) != len(fields) {

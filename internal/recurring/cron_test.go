@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestRespellChangesOnlyWhatRelease04Refuses(t *testing.T) {
+func TestRespellChangesOnlySundayAsTheLastDay(t *testing.T) {
 	for weekdays, want := range map[string]string{"7": "0", "5-7": "5,6,0", "FRI-sun": "5,6,0", "1-7/2": "1,3,5,0", "2-7/2": "2,4,6", "mon,7": "mon,0"} {
 		if got := Respell("0 9 * * " + weekdays); got != "0 9 * * "+want {
 			t.Errorf("%s is stored as %s", weekdays, got)
@@ -22,7 +22,7 @@ func TestRespellChangesOnlyWhatRelease04Refuses(t *testing.T) {
 	}
 }
 
-func TestWhatRelease04CannotFollowIsRefused(t *testing.T) {
+func TestSyntaxBeyondCrontabIsRefused(t *testing.T) {
 	for _, expression := range []string{"0 22-2 * * *", "0 0 * nov-feb *", "0 0 * * fri-mon", "0 0 * * +7", "0 0 * * 7-3", "0 0 L * *", "0 0 * * 5#2", "H * * * *", "@manual", "@reboot"} {
 		if _, err := (Timing{Cron: expression}).Parse(); err == nil {
 			t.Errorf("%s is accepted", expression)

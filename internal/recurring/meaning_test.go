@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A drawnField is a field as 0.4 accepted it, and what it meant.
+// A drawnField is a field as it may be stored, and what it means.
 type drawnField struct {
 	text string
 	has  [60]bool
@@ -58,7 +58,7 @@ func drawField(r *rand.Rand, least, most int, words ...string) (f drawnField) {
 	return f
 }
 
-func TestExpressionsOfRelease04KeepTheirMeaning(t *testing.T) {
+func TestStoredExpressionsKeepTheirMeaning(t *testing.T) {
 	r := rand.New(rand.NewPCG(4, 5))
 	for range 3000 {
 		minutes, hours, days := drawField(r, 0, 59), drawField(r, 0, 23), drawField(r, 1, 31)

@@ -48,7 +48,7 @@ func (s Schedule) explain(outboxFlag string) (what, remedy string) {
 	case Wrong:
 		return "makes no events: " + s.Problem, "declare it again with the correct times"
 	case Late:
-		return "is late: no relay has made its event", "see that a relay of 0.4 or newer is active and reaches NATS, and that no transaction has locked the table recurring"
+		return "is late: no relay has made its event", "see that a relay is active and reaches NATS, and that no transaction has locked the table recurring"
 	case Ahead:
 		return "waits for too long, because Postgres's clock was ahead or has been set back",
 			"correct the clock, then run `jetmesh recurring pause " + s.Name + outboxFlag + "` and `jetmesh recurring resume " + s.Name + outboxFlag + "`"

@@ -9,8 +9,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// SubtractDiscarded lowers the Total of each tap's failure groups by the number of dead letters that an operator has
-// discarded without [Discard], as releases before 0.3 do. The records of those events stay failed, but nothing is left
+// SubtractDiscarded lowers the Total of each tap's failure groups by the number of dead letters that were
+// deleted without [Discard]. The records of those events stay failed, but nothing is left
 // to replay. Dead letters can only be counted by subscription, consumer and type, so among groups that share all three,
 // the oldest groups are assumed to be the discarded ones.
 func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*view.FailureGroup) error {

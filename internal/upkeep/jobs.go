@@ -89,7 +89,7 @@ func unfinishedJobs(ctx context.Context, bucket *kv.Bucket) (jobs []jobState, er
 			return nil, err
 		}
 		for _, entry := range list {
-			j := jobState{Outbox: entry.Outbox} // a server of release 0.2 that pauses a job drops this field from its document
+			j := jobState{Outbox: entry.Outbox} // a job's document may lack this field
 			_, found, err := bucket.Load(ctx, JobKey(entry.ID), &j)
 			if err != nil {
 				return nil, err

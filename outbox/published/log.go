@@ -105,11 +105,8 @@ func (l Log) TimesOf(ctx context.Context, copyIDs []string) (map[string]time.Tim
 	return times, err
 }
 
-// isUnreadable reports whether the schema or the user has no log.
-func isUnreadable(err error) bool {
-	state := store.SQLState(err)
-	return state == pgerrcode.InsufficientPrivilege || state == pgerrcode.UndefinedTable
-}
+// isUnreadable reports whether the user may not read the log.
+func isUnreadable(err error) bool { return store.SQLState(err) == pgerrcode.InsufficientPrivilege }
 
 // A reader reads from one database snapshot, so that each subscriber's position in the log agrees with its copies.
 type reader struct {

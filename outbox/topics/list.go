@@ -45,7 +45,7 @@ type Log struct {
 	Newest      time.Time `json:"newest,omitzero"`
 	PurgedUntil time.Time `json:"purgedUntil,omitzero"` // events up to this time were purged
 	Retention   Retention `json:"retention"`            // the effective retention, never DefaultRetention
-	// DefaultRetention is the relay's setting for types without their own retention; 0 if the relay is before 0.5.
+	// DefaultRetention is the relay's setting for types without their own retention; 0 if its report lacks it.
 	DefaultRetention Retention `json:"defaultRetention,omitempty"`
 }
 
@@ -83,7 +83,7 @@ type Outbox struct {
 	Name       string    `json:"name"`       // the name shown in the console; by default the database's name
 	ReportedAt time.Time `json:"reportedAt"` // a relay reports only changes, so an old report can be current
 	// Stale means that the numbers may be out of date. Either the outbox has no active relay, or its relay does not
-	// apply changes to subscribers, as is the case with a relay before 0.3.
+	// apply changes to subscribers.
 	Stale bool `json:"stale"`
 	// OmittedTypes counts the outbox's event types that are missing from the listing, because a report has room for
 	// only about 5,000 types.

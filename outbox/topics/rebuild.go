@@ -60,7 +60,7 @@ var (
 	ErrUnfinished = errors.New("topics: the rebuild is not finished")
 )
 
-var errNoReports error = &mesh.ChangeError{Reason: "no outbox has reported on topics: start a relay of 0.4 or newer first"}
+var errNoReports error = &mesh.ChangeError{Reason: "no outbox has reported on topics: start a relay first"}
 
 const (
 	defaultRebuildWait = 2 * time.Minute

@@ -168,19 +168,3 @@ func TestRebuildOutlastsARelayThatDiesWhileSkipping(t *testing.T) {
 	e.publish(41, 45)
 	e.expectSeen([2]int{1, 45})
 }
-
-func TestRebuildGoesOnWhenAReleasedProgramResumes(t *testing.T) {
-	t.Parallel()
-	e := newEnv(t)
-	e.relay()
-	e.publish(1, 5)
-	e.Handle(e.loyalty(mesh.FromOldest))
-	e.expectSeen([2]int{1, 5})
-	e.awaitPublished(5)
-	e.expectRebuilt(1)
-	e.exec(`truncate seen`)
-	names := e.op.Mesh.Names
-	_, err := e.op.Mesh.JetStream().ResumeConsumer(t.Context(), names.EventsStream(), names.OwnerDurable("loyalty"))
-	e.check(err)
-	e.expectSeen([2]int{1, 5})
-}

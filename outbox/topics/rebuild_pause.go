@@ -169,7 +169,7 @@ func (o Operator) awaitOutboxes(ctx context.Context, result *Rebuilt, deadline t
 			if result.Waiting, err = o.outboxes(ctx, behind); err != nil {
 				return err
 			}
-			return fmt.Errorf("%w: no answer from outbox %s. Each needs an active relay of 0.4 or newer; "+
+			return fmt.Errorf("%w: no answer from outbox %s. Each needs an active relay; "+
 				"if one is gone for good, run `jetmesh outbox forget`", ErrUnfinished, joinFirstFew(names, ", "))
 		}
 		if err := retry.Sleep(ctx, reportPollInterval); err != nil {

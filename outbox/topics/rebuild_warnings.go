@@ -167,7 +167,7 @@ func (o Operator) survey(ctx context.Context, result *Rebuilt, deadline time.Tim
 	if _, err := o.store().Update(ctx, []string{result.Consumer}, func(s *subscribers.Subscriber) bool { s.Survey = question; return true }); err != nil {
 		return nil, err
 	}
-	// The reports alone do not list every outbox, because a relay before 0.3 writes none.
+	// The reports alone do not list every outbox, because a relay may not have reported yet.
 	relays, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return nil, err

@@ -40,7 +40,7 @@ func TestResetDuringADeployNeedsForce(t *testing.T) {
 	e.check(err)
 	old := processes[0]
 	old.Instance = "old"
-	old.Build = "" // as in release 0.4
+	old.Build = "another"
 	e.check(registry.Checkpoints.Set(t.Context(), floors.Process.Key("old"), old))
 	e.expectUnsafe("different builds")
 	old.Stopping = true

@@ -101,9 +101,13 @@ func (o Operator) SetRetention(ctx context.Context, eventType string, r Retentio
 	_, err := readcommitted.DB{Pool: o.DB}.Exec(ctx, schema.SQL(setRetention), eventType, max(time.Duration(r), 0).Seconds(), r == Forever)
 	switch {
 	case store.SQLState(err) == pgerrcode.UndefinedTable, store.SQLState(err) == pgerrcode.UndefinedColumn, store.SQLState(err) == pgerrcode.InvalidSchemaName:
-		return &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", schema)}
+		return errUnmigrated(schema)
 	case err != nil:
 		return fmt.Errorf("topics: set the retention of %s: %w", eventType, err)
 	}
 	return nil
+}
+
+func errUnmigrated(schema outbox.Schema) error {
+	return &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", schema)}
 }

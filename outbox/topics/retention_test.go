@@ -29,8 +29,8 @@ func (e *env) declare(retention time.Duration) {
 	stop()
 }
 
-// declareAsRelease04 replaces the type's entry, and leaves the others alone.
-func (e *env) declareAsRelease04(retention time.Duration) {
+// storePlainEntry replaces the type's own entry, and leaves the others alone. Stored documents may have only that one.
+func (e *env) storePlainEntry(retention time.Duration) {
 	e.t.Helper()
 	_, err := subscribers.Open(e.op.Mesh.JetStream(), e.op.Mesh.Names).Update(e.t.Context(), []string{"loyalty"}, func(s *subscribers.Subscriber) bool {
 		if s.Marks.Keep == nil {
@@ -83,18 +83,18 @@ func TestHighestDeclaredRetentionHoldsUntilAnOperatorLowersIt(t *testing.T) {
 	retain()
 	e.awaitRetentions(false, "1h")
 
-	e.declareAsRelease04(mesh.Forever)
+	e.storePlainEntry(mesh.Forever)
 	e.awaitRetentions(false, "forever")
-	e.declareAsRelease04(0)
+	e.storePlainEntry(0)
 	e.awaitRetentions(true, "forever")
 }
 
-func TestRollbackPurgesNothingInAnOutboxThatWasAway(t *testing.T) {
+func TestLowerEntryPurgesNothingInAnOutboxThatWasAway(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
 	other := e.another()
 	e.declare(mesh.Forever)
-	e.declareAsRelease04(0)
+	e.storePlainEntry(0)
 	for _, box := range []*env{e, other} {
 		box.publish(1, 1)
 		box.relay()
@@ -104,7 +104,7 @@ func TestRollbackPurgesNothingInAnOutboxThatWasAway(t *testing.T) {
 	e.awaitRetentions(true, "7d", "forever")
 }
 
-func TestRetentionsThatRelease04StoredSurviveTheMigrationAndARollback(t *testing.T) {
+func TestStoredRetentionsSurviveTheMigrationAndALowerEntry(t *testing.T) {
 	t.Parallel()
 	e, ctx := newEnv(t), t.Context()
 	conn, err := pgx.ConnectConfig(ctx, e.Pool.Config().ConnConfig)
@@ -115,7 +115,7 @@ func TestRetentionsThatRelease04StoredSurviveTheMigrationAndARollback(t *testing
 		insert into mesh.topic_subscriber (consumer, event_type, marks)
 		values ('loyalty', 'order.placed', '{"keep": {"order.placed": {"for": 7776000000000000, "at": "2020-01-01T00:00:00Z"}}}')`)
 	e.check(outbox.Migrate(ctx, conn))
-	e.declareAsRelease04(0)
+	e.storePlainEntry(0)
 	e.relay()
 	e.awaitRetentions(true, "90d")
 }

@@ -193,7 +193,10 @@ func (o Operator) flowsAwait(ctx context.Context, consumer, eventType string) (b
 	}
 	inStep := `"(awaits":|or":\[[^]]*)"` + regexp.QuoteMeta(eventType) + `"`
 	err = readcommitted.DB{Pool: o.DB}.QueryRow(ctx, schema.SQL(selectAwaiting), definition, inStep).Scan(&awaited)
-	if err != nil && store.SQLState(err) != pgerrcode.UndefinedTable { // a schema before 0.3 has no flows
+	if store.SQLState(err) == pgerrcode.UndefinedTable {
+		return false, errUnmigrated(schema)
+	}
+	if err != nil {
 		return false, fmt.Errorf("topics: look for flows of %s: %w", definition, err)
 	}
 	return awaited, nil

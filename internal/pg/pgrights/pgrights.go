@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// requiredGrants lists the privileges that each role needs for its main work. Tables added after release 0.1 are
-// left out, so that an upgrade does not fail readiness checks.
+// requiredGrants lists the privileges that each role needs for its main work. The tables of optional features are
+// left out, because a user who lacks their grants must still become ready.
 var requiredGrants = map[string][]string{
 	"relay": {"select meta", "update meta", "select outbox", "update outbox", "delete outbox", "select outbox_seq_seq",
 		"select outbox_attempt", "insert outbox_attempt", "delete outbox_attempt", "select inbox", "delete inbox"},

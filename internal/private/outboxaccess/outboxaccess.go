@@ -21,19 +21,16 @@ var Private = sibling.Outbox.(interface {
 	MigrationSource(outbox.Schema) (migrationfile.Source, error)
 	// RefuseReplaced returns [outbox.ErrReplaced] if an adopted copy has replaced the operator's database, if it has one.
 	RefuseReplaced(context.Context, outbox.Operator) error
-	// Refill is [outbox.Operator.Refill]. It counts the events that were first sent before from, or with sentOnly
-	// leaves them out.
-	Refill(ctx context.Context, o outbox.Operator, subscription, consumer string, from, to time.Time, opts outbox.RefillOptions,
-		sentOnly bool) (done outbox.Refilled, sentEarlier int, err error)
+	// Refill is [outbox.Operator.Refill]. It counts the events that were first sent before from.
+	Refill(ctx context.Context, o outbox.Operator, subscription, consumer string, from, to time.Time,
+		opts outbox.RefillOptions) (done outbox.Refilled, sentEarlier int, err error)
 	// InTx is [outbox.Client.InTx], but leaves the choice of a trace id to the transaction's first event.
 	InTx(ctx context.Context, db outbox.Beginner, fn func(pgx.Tx) error) error
 	// Waits returns why rows wait for another run, by their seq. It leaves out the rows that do not say.
 	Waits(ctx context.Context, s outbox.Schema, db outbox.Querier, seqs []int64) (map[int64]eventstate.StoredWait, error)
 	// CopyNotes copies a consumer's inbox notes from one subscription to another, in the operator's database.
 	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
-	// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
-	RepairsSubscribers(metadata map[string]string) bool
-	// RecordedOutbox returns what that metadata says about the outbox and its relay.
+	// RecordedOutbox returns what the metadata of an outcomes durable says about the outbox and its relay.
 	RecordedOutbox(metadata map[string]string) identity.Recorded
 	// Open checks the client and the transaction, and returns the latter for statements. traced gives a context without
 	// a trace id the one that the transaction's events share.

@@ -31,6 +31,5 @@
 //     head's dead letter says "after nothing".
 //   - Predecessors are looked up in one outbox, so an aggregate id in another outbox is not held.
 //   - The option is switched off: the scan releases all rows, and until then new rows are held behind them.
-//   - A relay before 0.3 names no predecessor, so the process returns its messages. That relay reads "held" as
-//     a postponed event, and the events wait in their rows for a relay of 0.3 or newer.
+//   - A stored message names no predecessor: the process returns it, and the relay looks at its row.
 package hold

@@ -9,8 +9,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// setHeld is the SET clause that makes a row held. It also clears the error that a relay before 0.3 stores
-// when a handler's process returns the event as held.
+// setHeld is the SET clause that makes a row held. It also clears the error "held", which a stored row may have.
 const setHeld = `status = 'pending', tracked_status = 'held', next_retry_at = null, updated_at = now(),
 	error_code = nullif(o.error_code, '` + wire.CodeHeld + `'),
 	error_message = case when o.error_code <> '` + wire.CodeHeld + `' then o.error_message end`

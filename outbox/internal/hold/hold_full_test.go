@@ -11,13 +11,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -251,7 +247,7 @@ func TestSwitchingTheOptionOffLetsHeldEventsGoOn(t *testing.T) {
 	}
 }
 
-// A relay before 0.3 names no predecessor.
+// A stored message may name no predecessor.
 func TestMessageWithoutAPredecessorIsReturned(t *testing.T) {
 	e := newEnv(t)
 	ids, stop := e.start(1)
@@ -375,9 +371,6 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 	refused(set("stats"), "is a tap")
 	refused(set("mail"), "set Ordered")
 	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
-	released := roster.Process{Instance: "old-1", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "ledger"}}}
-	e.must(kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()).Set(t.Context(), floors.Process.Key("old-1"), released))
-	refused(set("ledger"), "process old-1 runs subscriber ledger with a jetmesh from before 0.3")
 }
 
 func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {

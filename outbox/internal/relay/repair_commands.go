@@ -30,7 +30,7 @@ const noOpenCommand = `(command_ended is null or status <> 'dispatched' or settl
 	or command_ended and coalesce(headers ->> ` + expiresHeader + `, '') collate "C" < to_char(now() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS'))`
 
 // updateCommands sets command_ended and expiresHeader. It writes only changes, because several processes report each
-// command's end. An end without an expiry keeps the header, because releases before 0.5 report a skip in that way.
+// command's end. An end without an expiry keeps the header, because a stored outcome may report a skip in that way.
 const updateCommands = `
 update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false), headers = case
 	when u.expires <> '' then o.headers || jsonb_build_object(` + expiresHeader + `, u.expires)

@@ -102,7 +102,7 @@ where consumer = any($1::text[]) and (status in ('pending', 'dispatching') or st
 // anyInFlight reports whether a handler may have run for an unsettled row.
 func (r *recovery) anyInFlight(ctx context.Context, delivered map[string]uint64, sent sentMessages) (found bool, err error) {
 	if len(r.routes.handingOver()) > 0 {
-		return true, nil // an owner before 0.3 handles unowned events, whose rows are dispatched
+		return true, nil // a stored outcome may be of an unowned event, whose row is dispatched
 	}
 	var lastSent *time.Time
 	if sent.recorded {

@@ -57,10 +57,10 @@ const (
 	inboxRowExists = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
 		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
 	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
-	// Handlers before 0.3 do not name their inbox. Such a handler is assumed to use this outbox's inbox if the inbox
+	// A stored outcome may name no inbox. Its handler is assumed to use this outbox's inbox if the inbox
 	// has notes of the handler, including one for its latest dispatched event. Old notes alone prove nothing, because
-	// the handler may have moved to another database or to mesh.On.
-	missingRowsOfOlderHandlers = `, once as materialized (
+	// the handler may have moved to another database or to mesh.Handle.
+	missingRowsOfUnnamedInboxes = `, once as materialized (
 	select k.consumer, k.event_type from (select distinct subscription, consumer, event_type from missing) k
 	where case when exists (select from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type) = (k.subscription, k.consumer, k.event_type))
 		then coalesce((select ` + inboxRowExists + ` is not null from {{schema}}.outbox o
@@ -132,7 +132,7 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 		return found, err
 	}
 	if inbox == "" {
-		return find(inboxRowExists, missingRowsOfOlderHandlers)
+		return find(inboxRowExists, missingRowsOfUnnamedInboxes)
 	}
 	schema, _, _ := strings.Cut(inbox, "@")
 	rows, err := find(store.Schema(schema).SQL(inboxRowExists), missingRows)

@@ -25,25 +25,23 @@ import (
 // survived. Failures and operators' decisions are in the failure records, and the rows are updated from those.
 
 // A dbCheckpoint is the state of an outbox's database that the relay stores in NATS, in the metadata of its outcomes
-// durable.
+// durable. A stored one may lack Holder, Schema, Place, Table and Recovered.
 type dbCheckpoint struct {
 	Database walPosition `json:"database"`
 	Home     string      `json:"home"`             // identity of the database; a copy has a different identity and its own WAL
 	Epoch    int64       `json:"epoch"`            // epoch of the relay's lease; every later lease has a higher one
-	Holder   string      `json:"holder,omitempty"` // of that lease; relays before 0.5 leave it out
-	Schema   string      `json:"schema,omitempty"` // relays before 0.7 leave it out
-	Place    string      `json:"place,omitempty"`  // see [identity.PlaceSQL]; likewise
+	Holder   string      `json:"holder,omitempty"` // of that lease
+	Schema   string      `json:"schema,omitempty"`
+	Place    string      `json:"place,omitempty"` // see [identity.PlaceSQL]
 	// Table is the oid of table outbox. Restoring a dump into the same database changes it, and neither the identity
-	// nor the WAL shows that. Relays before 0.5 leave it out.
+	// nor the WAL shows that.
 	Table uint32 `json:"table,omitempty"`
 	// Unsure holds, by consumer, the last stream sequence delivered to its owner when the database last lost
 	// transactions. Successes up to that sequence are not trusted.
 	Unsure map[string]uint64 `json:"unsure,omitempty"`
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
-	// Recovered is when Unsure was set, by the mesh's clock. Relays before 0.5 leave it out.
+	// Recovered is when Unsure was set, by the mesh's clock.
 	Recovered time.Time `json:"recovered,omitzero"`
-	// Repairs says that the relay does its part for a restored subscriber. Relays before 0.6 leave it out.
-	Repairs bool `json:"repairs,omitempty"`
 	// SharesPayloads says that the relay can keep payloads once. Relays before 0.8 leave it out.
 	SharesPayloads bool `json:"sharesPayloads,omitempty"`
 
@@ -80,12 +78,6 @@ func RecordedOutbox(metadata map[string]string) identity.Recorded {
 		SharesPayloads: m.SharesPayloads}
 }
 
-// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
-func RepairsSubscribers(metadata map[string]string) bool {
-	var m dbCheckpoint
-	return json.Unmarshal([]byte(metadata[checkpointKey]), &m) == nil && m.Repairs
-}
-
 // A recovery delivers events again after the database has lost its latest transactions.
 type recovery struct {
 	*session
@@ -113,7 +105,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	}
 	r.checkpoint = dbCheckpoint{
 		Database: here, Home: r.lease.home, Schema: string(r.cfg.Schema), Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table,
-		Place: place, Stream: watcher.streamCreated, Repairs: true, SharesPayloads: true,
+		Place: place, Stream: watcher.streamCreated, SharesPayloads: true,
 	}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
@@ -306,7 +298,7 @@ func (r *recovery) loadCheckpointOf(ctx context.Context, source string) (m dbChe
 	}
 	text := durable.CachedInfo().Config.Metadata[checkpointKey]
 	if text == "" {
-		return m, nil, nil // the previous relay stored no checkpoint
+		return m, nil, nil // the durable has no checkpoint
 	}
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		return m, nil, fmt.Errorf("decode metadata %s of durable %s: %w", checkpointKey, r.m.Names.OutcomesDurable(source), err)

@@ -14,12 +14,11 @@ import (
 )
 
 // A handover gives a consumer's unowned events to its new owner. Each row becomes pending in its next generation. It is
-// then published to the owner alone, in seq order and as fast as the owner's credit allows; relays before 0.3 do
-// this step too.
+// then published to the owner alone, in seq order and as fast as the owner's credit allows.
 //
-// The owner's durable also receives the original messages, if the stream still holds them. Newer processes skip these
-// messages, but a process before 0.3 handles them, and its outcomes settle the rows. So a row is handed over
-// only when its original message can no longer produce an outcome.
+// The owner's durable also receives the original messages, if the stream still holds them. The owner skips them. But
+// the outcomes stream may hold an outcome of such a message, which settles the row. So a row is handed over only when its
+// original message was delivered, and the stored outcomes are applied.
 //
 // New events of an ordered owner wait until all its unowned rows are pending; see routes.awaitsHandoverLocked.
 type handover struct {
@@ -106,8 +105,8 @@ func (h *handover) toOwner(ctx context.Context, durable string, consumers []dueH
 // A seqRange is the stream sequences from first to last, inclusive.
 type seqRange struct{ first, last uint64 }
 
-// openMessages returns the name of a durable's subscription, and the range of messages that may still produce an
-// outcome. It waits until the outcomes of all other messages are applied. owner is "" if the durable is gone.
+// openMessages returns the name of a durable's subscription, and the range of messages that it has yet to
+// deliver. It waits until the outcomes of all other messages are applied. owner is "" if the durable is gone.
 func (h *handover) openMessages(ctx context.Context, durable string) (owner string, open seqRange, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.tuning.SettleTimeout)
 	defer cancel()

@@ -18,7 +18,7 @@ type walPosition struct {
 	// has grown past the recorded position.
 	Lease time.Time `json:"lease"`
 	// Asked is when the relay asked for that lease, by the mesh's clock. A database that has the lease also has every
-	// earlier commit. Relays before 0.5 leave it out.
+	// earlier commit. A stored position may lack it.
 	Asked time.Time `json:"asked,omitzero"`
 }
 

@@ -19,8 +19,8 @@ import (
 // An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success or the
 // first exhaustion applies whatever its attempt number: two runs of one event may number their attempts differently, and
 // no run follows. A skipped or dispatched row ignores all outcomes, with two exceptions. A dispatched row accepts a
-// failure of a later generation, which comes from outbox.Operator.Refill. An unowned row accepts any outcome, because an
-// owner before 0.3 handles the message published for taps.
+// failure of a later generation, which comes from outbox.Operator.Refill. An unowned row accepts any outcome, because a
+// stored one may be of the message published for taps.
 //
 // The failure of a lost message may arrive late. It does not cancel the row's pending republish, and does not overwrite
 // stream_seq if the republish is already recorded. A postponed event has no message in the stream to wait on: its row
@@ -218,8 +218,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 				unsureGenerations = append(unsureGenerations, o.Generation)
 				unsureSeqs = append(unsureSeqs, int64(o.StreamSeq))
 			}
-			// A handler that names no inbox is from before 0.3. It may be a bridge of release 0.1, which never reports
-			// commands.
+			// An outcome without the inbox header may have no report of its command, although none was lost.
 			if o.Succeeded() && a.inbox != "" && o.PublishedAt.Before(s.began) {
 				preSessionSuccesses = append(preSessionSuccesses, o.EventID)
 			}

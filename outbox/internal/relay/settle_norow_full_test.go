@@ -16,7 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// The relay has only the NATS permissions of release 0.1.
+// The relay has only the fewest NATS permissions that a deployed nats.conf may give it.
 func TestFailingEventWithoutARowIsRetried(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartFirstReleaseRoles(t)

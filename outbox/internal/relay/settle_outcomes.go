@@ -21,7 +21,7 @@ const maxUnackedOutcomes = 256
 type outcomeMsg struct {
 	msg   jetstream.Msg
 	batch wire.OutcomeBatch
-	inbox string // name of the handlers' inbox; empty for handlers before 0.3
+	inbox string // name of the handlers' inbox; empty if the message lacks the header
 }
 
 // An outcomeReader reads outcomes through one durable per source id of the outbox. The relay's NATS user may not create

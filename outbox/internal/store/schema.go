@@ -27,8 +27,8 @@ func (s Schema) SQL(statement string) string {
 // Channel returns the notification channel on which a sleeping relay listens.
 func (s Schema) Channel() string { return string(s) + "_outbox" }
 
-// The payloads of notifications. Any other may also announce a replay: it is empty for a replay, for the SQL function
-// write, and for a writer before release 0.7.
+// The payloads of notifications. Any other may also announce a replay: it is empty for a replay, and for the SQL
+// function write.
 const (
 	PublishedNotice = "published"
 	WrittenNotice   = "written"

@@ -7,9 +7,9 @@ import "jetmesh/mesh"
 // the command, so the row also has the column command_ended.
 //
 // If command_ended is false, the command is unfinished: the row is not purged, and is republished if the bucket loses
-// the command. If it is true, the command succeeded or was skipped. If it is null, nothing was reported; a bridge of
-// release 0.1 never reports. In these two cases the row is treated like any other, except that the row of a skipped
-// command stays until the time in its header command-expires.
+// the command. If it is true, the command succeeded or was skipped. If it is null, nothing was reported. In these two
+// cases the row is treated like any other, except that the row of a skipped command stays until the time in its header
+// command-expires.
 //
 // The bridge and the sweeps of package command report through [wire.Outcome].Command.
 const CommandsConsumer = "jetmesh-commands"

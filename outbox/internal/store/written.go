@@ -3,7 +3,7 @@ package store
 import "jetmesh/mesh"
 
 // IsWritten is the SQL condition that outbox row o was written for its consumer, and is no copy of a published event.
-// An erased copy has no headers, and a copy of release 0.3 has no position.
+// An erased copy has no headers, and a stored copy may have no position.
 const IsWritten = `(o.log_position is null and not o.headers ? '` + mesh.PublishedIDHeader + `')`
 
 // WrittenAt is the SQL expression for the time at which the event of outbox row o was written or published. A copy may

@@ -74,7 +74,7 @@ select array[count(*), coalesce(extract(epoch from now() - min(created_at)), 0)]
 from (select created_at from {{schema}}.topic_event where position is null order by seq limit 100000) e`
 
 // countUnnumbered returns the number of unnumbered events and the age of the oldest, cached for scrapeInterval. It runs
-// on standbys too, because the active relay may be from before 0.3 and not support topics.
+// on standbys too, so that the events show while no relay is active.
 func (c *collector) countUnnumbered() []float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -79,7 +79,7 @@ func (l *Log) furthestReport(ctx context.Context) (furthest subscribers.Report, 
 	return furthest, nil
 }
 
-// reportedHead counts the events if the report has no head, as those of release 0.4 have not.
+// reportedHead counts the events if the stored report has no head.
 func reportedHead(r subscribers.Report) int64 {
 	var events int64
 	for _, t := range r.Types {

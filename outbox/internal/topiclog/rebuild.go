@@ -12,7 +12,6 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -26,7 +25,7 @@ const (
 // runsLoop serves the subscribers that are being rebuilt.
 func (l *Log) runsLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		l.logFailure(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.noticeResumes(ctx), l.answerSurveys(ctx)))
+		l.logFailure(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.answerSurveys(ctx)))
 		l.wakeRuns.Wait(ctx, runsInterval)
 	}
 }
@@ -154,29 +153,5 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	l.reports.urgent.Store(true)
 	l.wakeSync.Send()
 	l.wakeBacklog.Send()
-	return nil
-}
-
-// noticeResumes continues the rebuilds whose subscription was resumed by a program before 0.4, which does not set the
-// mark Resumed. It sets the mark if the owner's durable is no longer paused. It ignores a durable that was created
-// after the rebuild began: that durable is unpaused because it was recreated, not because an operator resumed it.
-func (l *Log) noticeResumes(ctx context.Context) error {
-	var waiting []subscribers.Subscriber
-	l.mu.Lock()
-	for _, s := range l.backlog {
-		if s.AwaitsEmptying() {
-			waiting = append(waiting, s.Subscriber)
-		}
-	}
-	l.mu.Unlock()
-	for _, s := range waiting {
-		owner, found, err := meshaccess.Engine(l.Mesh).Registry.Owner(ctx, s.Consumer)
-		if err == nil && found && !owner.Paused && owner.Created.Before(s.Marks.PausedAt) {
-			err = l.store.Mark(ctx, s.Consumer, subscribers.Marks{Resumed: s.Run})
-		}
-		if err != nil {
-			return fmt.Errorf("look whether %s is still paused: %w", s.Consumer, err)
-		}
-	}
 	return nil
 }

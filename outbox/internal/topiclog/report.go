@@ -55,7 +55,7 @@ func (l *Log) report(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	// Store no report in a mesh that does not use topics, because programs before 0.3 would list it as a subscription.
+	// A mesh that does not use topics needs no report.
 	if unused && len(s.report.Types) == 0 {
 		r.stored = &s.report
 		return err

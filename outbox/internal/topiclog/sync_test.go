@@ -84,7 +84,7 @@ func TestLostStoreLosesNoSubscriberTombstoneRunOrPlace(t *testing.T) {
 	await(e, "c.1:a-4", `select coalesce(string_agg(idempotency_key, ' '), '') from mesh.outbox`)
 }
 
-// checkpoints reads the keys of one token as programs before 0.3 do.
+// checkpoints reads every key of one token as a checkpoint.
 func (e *env) checkpoints() map[string]mesh.Checkpoint {
 	e.t.Helper()
 	all, err := kv.Under[mesh.Checkpoint](e.t.Context(), kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()), "")

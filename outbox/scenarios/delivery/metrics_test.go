@@ -137,7 +137,7 @@ func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unlimited := floors.CachedInfo().Config // as release 0.1 made it
+	unlimited := floors.CachedInfo().Config // an existing bucket may have no size limit
 	unlimited.MaxBytes = -1
 	if _, err := m.JetStream().UpdateStream(t.Context(), unlimited); err != nil {
 		t.Fatal(err)

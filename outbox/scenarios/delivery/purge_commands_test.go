@@ -57,8 +57,8 @@ func TestPurgeKeepsTheRowOfASkippedCommandUntilItExpires(t *testing.T) {
 	}
 }
 
-// Rows and bridges of release 0.1 say nothing of the ends of commands: as ever they go after the retention, and none is executed once more.
-func TestCommandsOfTheFirstReleaseStayAsTheyWere(t *testing.T) {
+// Stored rows and outcomes may say nothing of the ends of commands. Such rows go after the retention, and none is executed once more.
+func TestCommandsWithoutAReportStayAsTheyWere(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	conn := connect(t, env.Pool.Config().ConnString())

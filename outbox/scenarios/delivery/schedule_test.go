@@ -135,8 +135,8 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 	}
 }
 
-// The relay of release 0.1 never inserted events, so its user may lack that right.
-func TestScheduledEventsWaitForARelayWithOldGrants(t *testing.T) {
+// A relay's user needs the right to insert events only for scheduled ones, and so may lack it.
+func TestScheduledEventsWaitForARelayWithoutTheGrant(t *testing.T) {
 	t.Parallel()
 	e, ctx := meshtest.New(t), t.Context()
 	owner := connect(t, e.Pool.Config().ConnString())

@@ -52,7 +52,7 @@ func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
 			fixture.DeliverAgain(t, env, m, repeat)
 		}
 		fixture.AwaitAcked(t, env, "orders", 4)
-		exec(t, env, `update mesh.inbox set aggregate = null`) // as 0.4 stores a note
+		exec(t, env, `update mesh.inbox set aggregate = null`) // a stored note may lack it
 		second.AggregateID = "c"
 		fixture.DeliverAgain(t, env, m, second.Event)
 		fixture.AwaitAcked(t, env, "orders", 5)

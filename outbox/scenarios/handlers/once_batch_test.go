@@ -24,7 +24,7 @@ import (
 	"jetmesh/outbox/internal/testkit/fixture"
 )
 
-// A batchWay makes a subscription with OnceBatch or OnceBatchSQL.
+// A batchWay makes a subscription with HandleBatch, for pgx or database/sql.
 type batchWay func(fn func(context.Context, anydriver.Conn, mesh.Batch[int]) error) mesh.Subscription
 
 func pgxBatches(db outbox.Beginner) batchWay {
@@ -36,12 +36,12 @@ func pgxBatches(db outbox.Beginner) batchWay {
 }
 
 func eachBatchWay(t *testing.T, test func(*testing.T, *meshtest.Env, batchWay)) {
-	t.Run("OnceBatch", func(t *testing.T) {
+	t.Run("pgx", func(t *testing.T) {
 		t.Parallel()
 		env := fixture.WithEffects(t)
 		test(t, env, pgxBatches(env.Pool))
 	})
-	t.Run("OnceBatchSQL", func(t *testing.T) {
+	t.Run("sql", func(t *testing.T) {
 		t.Parallel()
 		env := fixture.WithEffects(t)
 		db := (&fixture.SQLDriver{Name: "pq"}).On(t, env)

@@ -424,7 +424,7 @@ func TestWrongSettingsOfOnceAreReportedAtStart(t *testing.T) {
 	}
 	ok := func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }
 	m.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), nil), outbox.Handle(outbox.New(env.Pool), mesh.Route[int]{Consumer: "bills", Type: "bill.due"}, nil),
-		outbox.Handle(outbox.New(nil), mesh.RawRoute("mails", "x"), ok), outbox.Schema("No").OnceRaw(env.Pool, "jobs", "x", ok), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("a b", "x"), ok))
+		outbox.Handle(outbox.New(nil), mesh.RawRoute("mails", "x"), ok), outbox.Handle(outbox.New(env.Pool).WithSchema("No"), mesh.RawRoute("jobs", "x"), ok), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("a b", "x"), ok))
 	err = m.Run(t.Context())
 	for _, want := range []string{"handler for orders", "handler for bills", "db of the handler", `schema must be`, "consumer must be"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -176,7 +176,7 @@ func TestAdoptionIsRefused(t *testing.T) {
 	}
 }
 
-// Relays of release 0.1 took a new id without a note of the former one. Everybody is the user that nats.conf has for it.
+// An outbox may have taken a new id without a note of the former one. Everybody is the user that nats.conf has for it.
 func TestFormerIDThatNobodyNotedIsNamed(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartRoles(t)

@@ -224,7 +224,7 @@ func TestReusedKeyIsNoClashWithoutALossOfItsEvent(t *testing.T) {
 		s.loseOrders()
 		purge(9) // its note is older than the loss
 		s.place(9, 92)
-		exec(s.t, s.billing, `update mesh.inbox set digest = null where key = 'order-placed:2'`) // as 0.7 writes it
+		exec(s.t, s.billing, `update mesh.inbox set digest = null where key = 'order-placed:2'`) // a stored note may lack it
 		s.place(2, 21)
 		s.expectAmounts(10, 20, 30, 40)
 		if failed := s.shop.Count(outbox.StatusFailed); failed > 0 {

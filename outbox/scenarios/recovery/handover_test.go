@@ -157,7 +157,7 @@ func TestHandoverLeavesUnmarkedAndErasedRowsAlone(t *testing.T) {
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(4)
 	l.trim()
-	l.exec(`update mesh.outbox set unowned = null where id = $1`, ids[0]) // as a relay before 0.3 left it
+	l.exec(`update mesh.outbox set unowned = null where id = $1`, ids[0]) // a stored row may lack the mark
 	l.exec(`update mesh.outbox set payload = '', content_type = $2 where id = $1`, ids[1], mesh.ErasedContentType)
 	l.exec(`update mesh.outbox set payload = '' where id = $1`, ids[2])
 	l.Handle(l.owner(true))
@@ -205,7 +205,7 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 	l.AwaitCount(outbox.StatusDispatched, 2)
 }
 
-// Without the header, a message is to this program what every message is to one before 0.3: the handler runs.
+// The stream may hold outcomes of unowned messages. Messages without the header make them here, since the handler runs.
 func TestOwnerThatHandlesFirstMessagesGetsNoSecond(t *testing.T) {
 	t.Parallel()
 	l := withTapFirst(t, meshtest.New(t))

@@ -49,7 +49,7 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 }
 
 // Their outcomes name no inbox. Earlier notes show that they use this one.
-func TestOnceEffectsOfReleasedHandlersAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
+func TestEffectsWhoseOutcomesNameNoInboxAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
 	subs := []mesh.Subscription{outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect), fixture.PlainHandler("mail")}
@@ -58,7 +58,7 @@ func TestOnceEffectsOfReleasedHandlersAfterAnUnnoticedRestoreAreHadAgain(t *test
 	ids := r.PublishAndStop(subs...)
 	r.BackUp()
 	r.HandleAll(subs...)
-	r.AsReleased()
+	r.StripOutcomeHeaders()
 	r.Restore()
 	r.SettleAll(subs...)
 	r.RequireEffects(ids[:3])
@@ -89,7 +89,7 @@ func TestUnreadableInboxOfAnotherSchemaDoesNotStopTheRelay(t *testing.T) {
 
 func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 	t.Parallel()
-	for name, released := range map[string]bool{"restart": false, "crash with released handlers": true} {
+	for name, unnamed := range map[string]bool{"restart": false, "crash with unnamed inboxes": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := fixture.NewRestorable(t)
@@ -102,14 +102,14 @@ func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 			// Mail and stock have notes here from an earlier version of their handlers.
 			r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
 			r.SettleAll(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("mail", mesh.AnyType), fixture.Effect), outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect))
-			if released {
+			if unnamed {
 				r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
 				r.SettleAll(subs...)
 			}
 			r.PublishAndStop(subs...)
 			r.HandleAll(subs...)
-			if released {
-				r.AsReleased()
+			if unnamed {
+				r.StripOutcomeHeaders()
 				r.Server.KillAndStart(t)
 			} else {
 				r.Server.StopAndStart(t)

@@ -574,7 +574,7 @@ func TestRepairCoversTheHandlersOfTwoClientsOfOneDatabase(t *testing.T) {
 	})
 }
 
-// The handlers of 0.5 note no outbox. Here the one of 0.6 has had no event.
+// The notes were stored without a mark, and the handler that keeps one has had no event.
 func TestRepairOfABackupFromBeforeTheFirstMarkAsksEveryOutbox(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

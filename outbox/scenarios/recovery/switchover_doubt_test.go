@@ -95,7 +95,7 @@ func TestEpochThatWasGivenOutTwiceIsNoProof(t *testing.T) {
 	})
 }
 
-// An owner before 0.3 has handled an unowned event, and the standby may lack its commit.
+// The stream holds a success of an unowned event, and the standby may lack its commit.
 func TestSuccessOfAnUnownedEventIsDoubtedAfterASwitchover(t *testing.T) {
 	eachServer(t, func(t *testing.T, p *loggedPair) {
 		p.Handle(mesh.Tap("audit", fixture.PlainHandler("mail")))

@@ -269,7 +269,7 @@ func TestLostRowOfASentEventIsNoticed(t *testing.T) {
 	})
 }
 
-func TestCheckpointKeepsTheFieldsOfRelease04(t *testing.T) {
+func TestCheckpointKeepsItsStoredFields(t *testing.T) {
 	eachServer(t, func(t *testing.T, p *loggedPair) {
 		var stored struct {
 			Database struct {

@@ -85,7 +85,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				var sentEarlier int
 				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))
 				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "refillSubscription", Target: args[0], TargetName: what}, func() (err error) {
-					done, sentEarlier, err = outboxaccess.Private.Refill(ctx, op, args[0], consumer, since, until, opts, false)
+					done, sentEarlier, err = outboxaccess.Private.Refill(ctx, op, args[0], consumer, since, until, opts)
 					return err
 				})
 				if err == nil || done != (outbox.Refilled{}) {
