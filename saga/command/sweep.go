@@ -160,7 +160,7 @@ func (w *sweep) reportStatus(id string, i *indexHeader, msg *streamread.Message)
 		if now(w.store.m).Sub(msg.Time) < reportWindow {
 			w.reporter.add(id, sibling.CommandEnded, msg)
 		}
-	case !w.synced: // at startup, report open commands again: a first-release relay may have ignored the first report
+	case !w.synced: // at startup, report open commands again: their rows may lack the mark that keeps them
 		w.reporter.add(id, sibling.CommandMade, msg)
 	case !known && i.epoch > 1: // the command may have been skipped and then replayed, which takes two epochs
 		w.reporter.add(id, sibling.CommandOpen, msg)

@@ -20,7 +20,6 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
-	"jetmesh/saga/flow"
 )
 
 func TestBarrierFunctionInEachOrder(t *testing.T) {

@@ -133,7 +133,7 @@ func query[T any](ctx context.Context, s Store, scan pgx.RowToFunc[T], statement
 	return all, Explain("look for flows that need an operator", err)
 }
 
-// Summary summarizes the flows. The summary is empty if the schema lacks their tables, or the user may not read them.
+// Summary summarizes the flows. The summary is empty if the user may not read their tables.
 func (s Store) Summary(ctx context.Context) (sum Summary, err error) {
 	if ok, err := s.Readable(ctx); !ok {
 		return sum, err

@@ -94,7 +94,7 @@ func (c *commits) inTx(name string, add func(ctx context.Context, tx pgx.Tx, s o
 	}}
 }
 
-// ways lists Write first, and the released writer last.
+// ways lists Write first.
 func (c *commits) ways(db *sql.DB) []writeWay {
 	write := func(ctx context.Context, tx pgx.Tx, s outbox.Schema, i int) error {
 		_, err := outbox.New(nil).WithSchema(s).Write(ctx, tx, c.event("commits", i))
@@ -190,10 +190,8 @@ func (c *commits) run(ctx context.Context, p *phase, delay time.Duration) error 
 		if err != nil {
 			return err
 		}
-		for _, way := range []writeWay{ways[0], ways[len(ways)-1]} {
-			if err := measure(way.name+", ten outboxes", way, schemas, nothing); err != nil {
-				return err
-			}
+		if err := measure("Write, ten outboxes", ways[0], schemas, nothing); err != nil {
+			return err
 		}
 	}
 	if slices.Contains(c.Phases, "killed") {

@@ -10,7 +10,7 @@
 //	                   with the compared phases; N is at most 200,000 here.
 //	raw_consume_per_s  those messages: from the start of consuming to the last ack at the
 //	                   server. Settings and prefetch of the handlers' durable. Median too.
-//	insert_per_s       N transactions with one outbox.Write each, on 16 connections that
+//	insert_per_s       N transactions with one Client.Write each, on 16 connections that
 //	                   are already open: from the first begin to the last commit. No relay runs.
 //	relay_per_s        a committed backlog of N rows, whose consumer has a durable and no
 //	                   handler: from the moment the server stores the first message to the

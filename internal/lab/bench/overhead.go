@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// writeOverhead compares outbox.Write with a plain insert into the outbox table, in transactions that also insert a
+// writeOverhead compares Client.Write with a plain insert into the outbox table, in transactions that also insert a
 // business row. The two variants alternate in short turns, because the disk's speed drifts.
 func (b *bench) writeOverhead(ctx context.Context, _ *phase) error {
 	const rounds = 15

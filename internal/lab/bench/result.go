@@ -34,7 +34,7 @@ type Result struct {
 	BareLatencyP99 float64 `json:"bare_latency_p99_ms,omitempty" about:"latency_p99_ms of loops without guarantees"`
 	P50OfBare      float64 `json:"latency_p50_of_bare,omitempty" about:"latency_p50_ms over bare_latency_p50_ms"`
 	P99OfBare      float64 `json:"latency_p99_of_bare,omitempty" about:"latency_p99_ms over bare_latency_p99_ms"`
-	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and outbox.Write"`
+	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and Client.Write"`
 	PlainInsert    float64 `json:"plain_insert_per_s,omitempty" about:"the same with a plain insert into the outbox"`
 	WriteCost      float64 `json:"write_cost_ratio,omitempty" about:"time with Write over time with a plain insert"`
 	Once           float64 `json:"once_per_s,omitempty" about:"events handled by a transactional handler, which inserts a row for each"`

@@ -14,9 +14,9 @@
 //
 //	floor   the business transactions with no library between them
 //	river   a job, completed in the effect's transaction
-//	once    outbox.Write and Handle
-//	batch   outbox.Write and HandleBatch
-//	topic   outbox.Publish and Handle
+//	once    Client.Write and Handle
+//	batch   Client.Write and HandleBatch
+//	topic   Client.Publish and Handle
 //	saga    a durable saga of three steps, each through a saga.Participant
 //	flow    a flow of three steps
 //	dbos    a DBOS workflow of three transactions
