@@ -58,9 +58,6 @@ func (f *facts) takerOf(sub *mesh.SubscriptionState, consumer string, processes 
 		state: client.MapRunning, owner: sub.Kind == mesh.KindOwner, health: snapshot.ToAPI(f.health[sub.Name]),
 	}
 	for _, p := range processes {
-		if p.Routes == nil {
-			t.types = append(t.types, p.Types...)
-		}
 		t.types = append(t.types, p.Routes[consumer]...)
 	}
 	if len(processes) == 0 {
