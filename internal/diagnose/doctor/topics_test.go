@@ -18,8 +18,8 @@ const publishedAnHourAgo = `
 insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, created_at)
 values (gen_random_uuid(), 'order.placed', 'order', 'O-1', '{}', 'application/json', 't', now() - interval '1 hour')`
 
-// heldByAnOlderRelay takes the lease as any relay does, and reports nothing.
-const heldByAnOlderRelay = `update mesh.meta set lease_holder = 'old-1', lease_epoch = lease_epoch + 1, lease_until = now() + interval '9 seconds'`
+// heldByASilentRelay takes the lease as any relay does, and reports nothing.
+const heldByASilentRelay = `update mesh.meta set lease_holder = 'silent-1', lease_epoch = lease_epoch + 1, lease_until = now() + interval '9 seconds'`
 
 func (p *patient) subscribers() (*mesh.Mesh, subscribers.Store) {
 	p.t.Helper()
@@ -72,13 +72,13 @@ func TestWaitingPublishedEventsAreExplained(t *testing.T) {
 
 	examineHeld := func() map[string]doctor.Finding {
 		meshtest.Await(t, "an examination within the lease", func() bool {
-			p.exec(heldByAnOlderRelay)
+			p.exec(heldByASilentRelay)
 			_, by = examine(t, p.cfg)
 			return by[check].Facts["reason"] != "topic_no_relay"
 		})
 		return by
 	}
-	expect(t, examineHeld(), check, doctor.Error, "relay old-1 is from before 0.3")
+	expect(t, examineHeld(), check, doctor.Error, "relay silent-1 has not begun to work on them")
 
 	role := "relay_" + p.Pool.Config().ConnConfig.Database
 	p.exec(fmt.Sprintf(`create role %s; grant all on mesh.outbox to %[1]s`, role))

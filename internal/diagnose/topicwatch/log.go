@@ -9,9 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -25,7 +23,6 @@ type Log struct {
 	state     outbox.State
 	ungranted []string // roles that may purge the outbox, as a relay does, but lack a grant on the log
 	readAt    time.Time
-	notOld    bool // facts speak against [OldRelay]
 }
 
 // A Backlog is a number of waiting events and the age of the oldest.
@@ -82,21 +79,7 @@ func ReadLog(ctx context.Context, tx pgx.Tx, schema outbox.Schema) (Log, error) 
 	if l.state, err = schema.State(ctx, tx); err != nil {
 		return l, err
 	}
-	// A starting relay adds a suffix to its name, which State cuts off. No relay before 0.3 does.
-	const startingSQL = `select starts_with(lease_holder, $1::text || ' ') is true from {{schema}}.meta`
-	if err := tx.QueryRow(ctx, schema.SQL(startingSQL), l.state.Lease.Holder).Scan(&l.notOld); err != nil {
-		return l, err
-	}
 	return l, tx.QueryRow(ctx, rolesWithoutGrantSQL, name).Scan(&l.ungranted)
-}
-
-// IdentifyRelay looks for facts against the guess [OldRelay]. A relay that names itself in its checkpoint supports
-// topics. A lease that is older than the checkpoint has come from a backup, and tells nothing about the relay.
-func (l *Log) IdentifyRelay(ctx context.Context, m *mesh.Mesh) {
-	if durable, err := m.JetStream().Consumer(ctx, m.Names.OutcomesStream(), m.Names.OutcomesDurable(l.state.Source)); err == nil {
-		recorded := outboxaccess.Private.RecordedOutbox(durable.CachedInfo().Config.Metadata)
-		l.notOld = l.notOld || recorded.Holder == l.state.Lease.Holder || recorded.Epoch > l.state.Lease.Epoch
-	}
 }
 
 // Stall explains why events have waited for the relay for longer than patience. m is nil if NATS could not be read.
@@ -107,7 +90,7 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		return r.Source == l.state.Source && r.Epoch == lease.Epoch
 	})
 	age := max(l.Unnumbered.Age, l.Due.Age)
-	// If the active relay supports topics, uncopied events are the subscriber's problem.
+	// If the active relay reports on topics, uncopied events are the subscriber's problem.
 	if !active || m != nil && !reporting {
 		age = max(age, l.Uncopied.Age)
 	}
@@ -139,18 +122,13 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		p.Reason = RelayFailing
 		p.Advice = "see that relay's log, which names the failing step"
 		p.Text += fmt.Sprintf(": the active relay %s does not move them into the log", lease.Holder)
-	case l.notOld:
+	default:
 		p.Reason = RelayFailing
 		p.Advice = "that is usual just after a start or a restore; if it lasts, see that relay's log"
 		p.Text += fmt.Sprintf(": the relay %s has not begun to work on them", lease.Holder)
-	default:
-		p.Reason = OldRelay
-		p.Advice = "upgrade that relay, or stop it so that a standby of 0.3 or newer takes over; no event is lost"
-		p.Text += fmt.Sprintf(": the active relay %s is from before 0.3 and knows no topics", lease.Holder)
 		if m == nil {
 			p.Text += ", or it cannot reach NATS"
 		}
-		p.Text += ", or it waits for a connection to Postgres"
 	}
 	return p, true
 }

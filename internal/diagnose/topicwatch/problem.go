@@ -9,9 +9,8 @@ import (
 // The reasons of a [Problem]. Doctor reports them as the fact "reason", and the overview as the errorCode of a cause.
 const (
 	NoRelay      = "topic_no_relay"      // no relay is active
-	OldRelay     = "topic_old_relay"     // the active relay is from before 0.3 and knows no topics
 	NoGrant      = "topic_no_grant"      // the relay's user may not change the log
-	RelayFailing = "topic_relay_failing" // the active relay supports topics, but does not process their events
+	RelayFailing = "topic_relay_failing" // the active relay does not process published events
 
 	Exhausted = "topic_exhausted"    // copying has stopped at the bound of copies that wait on purpose
 	Behind    = "topic_behind"       // copying waits at the bound of the other unsettled copies

@@ -22,9 +22,8 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 // announce keeps this process in the list of processes until ctx ends. The caller must end ctx only after the last
 // handler has returned, because commands that change a subscription wait only for listed processes.
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
-	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
+	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC()}
 	p.Build = version.Build()
-	p.ReadsSharedPayloads = true
 	p.Defaults = pool.bus.Defaults.Release
 	p.Service = pool.bus.Service
 	p.StoreVersion = roster.StoreVersion

@@ -19,11 +19,6 @@ const EntryKey = "outbox.entry."
 // RegistrationKey, followed by a source id, is the key of the document that an outbox's admin servers renew once a minute.
 const RegistrationKey = "outbox."
 
-// Abilities are the part of that document which tells the release of the server that renewed it.
-type Abilities struct {
-	ReadsSharedPayloads bool `json:"readsSharedPayloads,omitempty"` // false before 0.8
-}
-
 const lookupTimeout = 2 * time.Second
 
 // An Entry is an admin server's announcement of its outbox. It stays until the outbox is retired. It is stored; keep

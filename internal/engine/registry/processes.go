@@ -13,25 +13,6 @@ func (reg *Registry) Processes(ctx context.Context) ([]roster.Process, error) {
 	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
 }
 
-// SkipsUnowned reports whether a subscription has running processes, and all of them skip the messages that were
-// published for taps alone. Processes before 0.3 handle those messages.
-func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (skips bool, err error) {
-	processes, err := reg.Processes(ctx)
-	if err != nil {
-		return false, err
-	}
-	for _, p := range processes {
-		if p.Subscription(subscription) == nil {
-			continue
-		}
-		skips = p.SkipsUnowned
-		if !skips {
-			break
-		}
-	}
-	return skips, nil
-}
-
 // A StopReport is a process's answer to a command that stops its subscription.
 type StopReport struct {
 	Assignment string `json:"assignment"`

@@ -25,8 +25,6 @@ type Report struct {
 	Head             int64         `json:"head,omitempty"`             // the highest position in the log
 	DefaultRetention time.Duration `json:"defaultRetention,omitempty"` // of types without a retention of their own
 
-	TakesCopyRequests bool `json:"takesCopyRequests,omitempty"` // false before 0.6; see [CopyRequest]
-
 	// OmittedTypes counts the types that did not fit into the report; see [Report.Fit]. OmittedPurgedUntil is the
 	// latest PurgedUntil among them.
 	OmittedTypes       int       `json:"omittedTypes,omitempty"`

@@ -19,22 +19,12 @@ type Load struct {
 // IsHigh reports whether at least half of the slots are busy. The process then reports more often.
 func (l *Load) IsHigh() bool { return l != nil && l.Slots > 0 && l.Busy >= float64(l.Slots)/2 }
 
-// The bounds of the lists in [Postponed].
-const (
-	MaxPostponedIDs = 100
-	MaxFailedIDs    = 1000
-)
-
 // Postponed counts the events that an ordered subscription's handlers have postponed, in all outboxes. They wait in the
 // process.
 type Postponed struct {
 	Events    int `json:"events"`
 	Followers int `json:"followers,omitempty"` // later events of their aggregates
 	Failed    int `json:"failed,omitempty"`    // those of Events that had failed before.
-
-	// Release 0.7 stores no such postponement in the event's row or record, and has only these lists, the oldest first.
-	IDs       []string `json:"ids"`
-	FailedIDs []string `json:"failedIds,omitempty"`
 }
 
 // PostponedInOrder returns the postponed events by subscription. After a takeover, the latest report counts.

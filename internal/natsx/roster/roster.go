@@ -28,15 +28,12 @@ type Process struct {
 	SeenAt        time.Time          `json:"seenAt"`
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
-	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false before 0.3
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 	Busy          []Busy             `json:"working,omitempty"`
 	Running       []Run              `json:"runs,omitempty"` // up to MaxRuns, the longest first
 
 	Defaults string `json:"defaults,omitempty"` // the Release of its mesh.Defaults
-
-	ReadsSharedPayloads bool `json:"readsSharedPayloads,omitempty"` // false before 0.8
 
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
