@@ -28,9 +28,6 @@ type BatchDelivery[T any] struct {
 // Fail fails this event alone, as if a handler of single events had returned err. [Permanent], [RetryAfter] and
 // [Postpone] work as usual. Fail must be called before the handler returns. A later call replaces the error, and nil
 // removes it.
-//
-// If outbox.FirstDelivery has noted the event in a transaction that is still open, Fail rolls that transaction back. The
-// batch's other events then run again without spending an attempt, and later calls of Fail do not count.
 func (d BatchDelivery[T]) Fail(err error) {
 	if earlier := d.state.seat.Failure(); err == nil && earlier != nil && advice.BatchFailNil.IsNew(d.ctx, d.Subscription) {
 		advice.BatchFailNil.Warn(d.state.log).Str("event_id", d.ID).AnErr("removed", earlier).

@@ -3,7 +3,6 @@ package mesh
 import (
 	"context"
 	"maps"
-	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -32,9 +31,8 @@ type Delivery[T any] struct {
 // attemptState connects a [Delivery] to the engine.
 type attemptState struct {
 	log         *zerolog.Logger
-	note        *string                 // receives the text given to Note
-	inbox       *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery
-	seat        *gather.Seat            // nil unless the event is in a batch
+	note        *string      // receives the text given to Note
+	seat        *gather.Seat // nil unless the event is in a batch
 	stopping    <-chan struct{}
 	held        sibling.HeldEvent // nil unless the engine made the delivery
 	payloads    *Payloads         // decoding rules of a typed handler; nil means plain encoding/json
@@ -83,7 +81,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 		}
 		return h(ctx, Delivery[[]byte]{
 			Event: e, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
-			state: attemptState{log: c.Log, note: c.Note, inbox: c.Inbox, stopping: c.Stopping, held: c.Held, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
+			state: attemptState{log: c.Log, note: c.Note, stopping: c.Stopping, held: c.Held, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}
 }

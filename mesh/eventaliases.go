@@ -67,7 +67,7 @@ func RetryAfter(d time.Duration, err error) error { return event.RetryAfter(d, e
 // DefaultMaxPayload is the default max_payload of nats-server, in bytes. See [event.DefaultMaxPayload].
 const DefaultMaxPayload = event.DefaultMaxPayload
 
-// NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first failure is the last. A stored event may
+// NoRetries as Event.MaxRetries means that the first failure is the last. A stored event may
 // have this value. To ask for a single attempt, set MaxAttempts to 1.
 const NoRetries = event.NoRetries
 

@@ -125,10 +125,8 @@ func (s *merged) add(other Subscription) error {
 	s.Budget = cmp.Or(s.Budget, other.budget)
 	if other.MaxAttempts < 0 || other.MaxAttempts > 1000 {
 		errs = append(errs, check.Errorf("maxAttempts", "of subscriber %s must be between 1 and 1000, not %d", s.Name, other.MaxAttempts))
-	} else if other.MaxAttempts != 0 {
-		mergeSetting(&errs, s.Name, "maxAttempts", &s.MaxRetries, other.MaxAttempts)
 	} else {
-		mergeSetting(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
+		mergeSetting(&errs, s.Name, "maxAttempts", &s.MaxRetries, other.MaxAttempts)
 	}
 	mergeSetting(&errs, s.Name, "retryFor", &s.RetryFor, other.RetryFor)
 	mergeSetting(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
@@ -196,7 +194,6 @@ func (s *merged) complete() error {
 	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
 	require(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
 	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
-	require(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	require(s.RetryFor >= 0 && s.RetryFor <= bounds.MaxWait, "retryFor", "positive, at most 1000h", s.RetryFor)
 	require(s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, "concurrency", "between 1 and 10,000", s.Concurrency)
 	require(limiter.Valid(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))

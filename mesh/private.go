@@ -170,9 +170,3 @@ func (private) Now(d any) time.Time {
 	}
 	return time.Now()
 }
-
-func (private) NotedIn(d any, inbox string) {
-	if into := d.(anyDelivery).engineState().inbox; into != nil {
-		into.Store(&inbox)
-	}
-}

@@ -29,10 +29,6 @@ type Subscription struct {
 	// MaxAttempts is how often a handler may fail before its event is exhausted; default 10, at most 1000. An event's
 	// own MaxAttempts overrides it.
 	MaxAttempts int
-	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set. It too counts the first attempt.
-	//
-	// Deprecated: use MaxAttempts with the same number, or with 1 in place of [NoRetries].
-	MaxRetries int
 	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
 	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered. With
 	// a handler for batches the default is 4, and Concurrency times BatchSize is at most 10,000.

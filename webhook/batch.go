@@ -44,9 +44,9 @@ type batchItem struct {
 // A batcher combines the events of concurrent handlers into one request, and gives each event the request's result. If
 // a batch may have been rejected because of one event or because of its size, the batcher resends it in two halves.
 type batcher struct {
-	size       int
-	maxRetries int
-	observe    func(*Attempt) // called for batches that were split; may be nil
+	size        int
+	maxAttempts int
+	observe     func(*Attempt) // called for batches that were split; may be nil
 
 	mu   sync.Mutex
 	open *batch
@@ -203,7 +203,7 @@ func (b *batcher) shouldSplit(a *Attempt, members []*batchMember) bool {
 		return false
 	}
 	_, permanent := errors.AsType[*mesh.PermanentError](a.Err)
-	return permanent || slices.ContainsFunc(members, func(m *batchMember) bool { return m.number >= b.maxRetries })
+	return permanent || slices.ContainsFunc(members, func(m *batchMember) bool { return m.number >= b.maxAttempts })
 }
 
 func (b *batcher) observeSplit(a Attempt, members []*batchMember) {

@@ -33,7 +33,7 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 		return err
 	case !found:
 		advice.SeveralServices.Warn(m.Logger()).Str("consumer", consumer).Msg("webhooks join an existing subscription: if a service runs it, the two split its events")
-	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)):
+	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)):
 		return &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("%[1]s is handled by a service, which would lose events to the webhook. "+
 			"To send copies, run `jetmesh webhooks create --subscriber %[1]s`; if the service is gone, run `jetmesh subs rm %[2]s` first", consumer, owner)}
 	}

@@ -24,7 +24,7 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
 		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
 		s.Name = cmp.Or(cfg.Name, consumer)
-		s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries)
+		s.MaxAttempts = cfg.MaxAttempts
 		return s
 	})
 }

@@ -36,7 +36,7 @@ func NewSender(cfg TapConfig, shared *Client, st State) (*Sender, error) {
 	s.SetState(st)
 	s.lastUsed.Store(new(time.Now()))
 	s.Handler = hookqueue.Handler{
-		MaxRetries: cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries), Backoff: cfg.Backoff, Concurrency: s.route.Concurrency, Batch: max(cfg.Batch, 1), Ordered: cfg.Ordered,
+		MaxRetries: cmp.Or(cfg.MaxAttempts, defaultMaxAttempts), Backoff: cfg.Backoff, Concurrency: s.route.Concurrency, Batch: max(cfg.Batch, 1), Ordered: cfg.Ordered,
 		Handle: func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			s.running.Add(1)
 			defer func() {

@@ -36,11 +36,7 @@ type Config struct {
 
 	Client      ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts
 	MaxAttempts int          // for events that set none; default 300, about a day
-	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set.
-	//
-	// Deprecated: use MaxAttempts with the same number, or with 1 in place of [mesh.NoRetries].
-	MaxRetries int
-	Backoff    mesh.Backoff // see [mesh.Subscription]
+	Backoff     mesh.Backoff // see [mesh.Subscription]
 
 	// Mesh stores the endpoints' states, so that a disabled endpoint stays disabled in all processes and after a
 	// restart. Without it, each process keeps the states in memory.
@@ -58,7 +54,7 @@ const (
 	defaultKey      = "default" // the default endpoint's key
 	defaultConsumer = "webhook"
 	// Much higher than for a Go handler, because a partner's outage lasts hours rather than minutes.
-	defaultMaxRetries = 300
+	defaultMaxAttempts = 300
 )
 
 var endpointKey = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
@@ -96,7 +92,7 @@ func Subscription(cfg Config) mesh.Subscription {
 	h, err := newHandler(cfg)
 	s := meshaccess.Private.BuiltIn(mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle))
 	s.Name = cfg.Name
-	s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)
+	s.MaxAttempts = cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)
 	s.Backoff = cfg.Backoff
 	if err != nil {
 		return s.Invalid(err)

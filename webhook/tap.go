@@ -32,16 +32,12 @@ type TapConfig struct {
 
 	Client      ClientConfig // see [Config]
 	MaxAttempts int          // default 300
-	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set.
-	//
-	// Deprecated: use MaxAttempts with the same number, or with 1 in place of [mesh.NoRetries].
-	MaxRetries int
-	Backoff    mesh.Backoff // see [mesh.Subscription]
-	Mesh       *mesh.Mesh
-	Observe    func(*Attempt)
-	Metrics    *Metrics
-	Logger     zerolog.Logger
-	Slog       *slog.Logger // receives the log in place of Logger; set only one
+	Backoff     mesh.Backoff // see [mesh.Subscription]
+	Mesh        *mesh.Mesh
+	Observe     func(*Attempt)
+	Metrics     *Metrics
+	Logger      zerolog.Logger
+	Slog        *slog.Logger // receives the log in place of Logger; set only one
 }
 
 // Tap delivers copies of events to an additional endpoint, independently of how their owner handles them:
@@ -59,7 +55,7 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 			}
 			return h.deliverWhenReady(ctx, d)
 		}))
-		s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)
+		s.MaxAttempts = cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)
 		return s
 	})
 }
@@ -80,7 +76,7 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 		return nil, &mesh.FieldError{Field: "batch", Reason: "must be 0 to 100"}
 	}
 	if cfg.Batch > 1 {
-		h.batcher = &batcher{size: cfg.Batch, maxRetries: cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries), observe: cfg.Observe}
+		h.batcher = &batcher{size: cfg.Batch, maxAttempts: cmp.Or(cfg.MaxAttempts, defaultMaxAttempts), observe: cfg.Observe}
 	}
 	h.endpoints[defaultKey].owner = owner
 	h.transform = cfg.Transform

@@ -21,8 +21,7 @@ const (
 // server's actual value.
 const DefaultMaxPayload = 1 << 20
 
-// NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first
-// failure is the last.
+// NoRetries as Event.MaxRetries means that the first failure is the last.
 const NoRetries = -1
 
 // DefaultContentType is used when Event.ContentType is empty.

@@ -76,7 +76,7 @@ func (d *delivery) call(handlers context.Context) {
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		err := h(ctx, Call{
-			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus, Log: &d.r.log,
+			Event: &d.event, Subscription: d.r.sub.Name, Clock: d.r.pool.bus, Log: &d.r.log,
 			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
 		})
 		if keys := d.repeat.Swap(nil); keys != nil && err == nil {

@@ -43,7 +43,6 @@ type delivery struct {
 	span          trace.Span      // the handler's span; nil without tracing
 
 	connection connection                 // set while a transactional handler holds a database connection
-	inbox      atomic.Pointer[string]     // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
 	committing atomic.Bool                // a transactional handler has succeeded, and its commit has begun
 	repeat     atomic.Pointer[[]string]   // see [sibling.Recall.NoteRepeat]
 	clash      atomic.Pointer[clashError] // set if that note is of another action

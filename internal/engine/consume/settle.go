@@ -207,9 +207,6 @@ func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.
 	rec.Inbox = ""
 	if f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
-		if inbox := d.inbox.Load(); inbox != nil {
-			rec.Inbox = *inbox
-		}
 	}
 	if f != nil {
 		rec.FailingSince = d.failingSince(rec)
@@ -432,9 +429,6 @@ func (d *delivery) patience() patience {
 func (d *delivery) onceInboxName() string {
 	if db := d.r.sub.database(&d.event); db != nil {
 		return db.Inbox()
-	}
-	if inbox := d.inbox.Load(); inbox != nil {
-		return *inbox
 	}
 	if d.record != nil { // a redelivery may report the recorded success without running the handler
 		return d.record.Inbox

@@ -2,7 +2,6 @@ package consume
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -67,8 +66,7 @@ type Call struct {
 	Attempt      int
 	MaxAttempts  int
 	Redelivered  bool
-	Note         *string                 // receives the text given to mesh.Delivery.Note
-	Inbox        *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery; may be nil
+	Note         *string // receives the text given to mesh.Delivery.Note
 	Stopping     <-chan struct{}
 	Held         sibling.HeldEvent
 	PublishedAt  time.Time // zero for a replay or a refill

@@ -75,7 +75,7 @@ func (b *batch) run(ctx context.Context, handler func(context.Context, []*Seat) 
 		_ = returned.Error()
 		_ = isPostponement(returned)
 	}
-	err = b.checkNotes(returned)
+	err = returned
 }
 
 // withoutEvent hides the trace, the cause and the headers of the event whose context the batch borrows.

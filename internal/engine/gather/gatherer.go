@@ -50,7 +50,6 @@ type batch struct {
 	done   chan struct{}      // closed when the seats have their results
 
 	failing sync.Mutex // a handler may fail events from several goroutines
-	undone  bool       // a failed event has rolled back a transaction of the handler
 
 	// The gatherer's mutex guards the rest.
 	hurried   bool

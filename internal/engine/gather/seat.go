@@ -13,10 +13,23 @@ type Seat struct {
 	batch    *batch
 	position uint64
 	called   bool
-	failure  error // the batch's mutex failing guards failure and note
-	note     note
+	failure  error // the batch's mutex failing guards it
 	result   error
 	half     *Half
+}
+
+// Fail makes err the result of the seat's event. nil takes that back.
+func (s *Seat) Fail(err error) {
+	s.batch.failing.Lock()
+	defer s.batch.failing.Unlock()
+	s.failure = err
+}
+
+// Failure returns the error last given to [Seat.Fail].
+func (s *Seat) Failure() error {
+	s.batch.failing.Lock()
+	defer s.batch.failing.Unlock()
+	return s.failure
 }
 
 // Await waits until the batch may run. It reports false if ctx ends first.

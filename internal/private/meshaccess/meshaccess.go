@@ -80,6 +80,4 @@ var Private = sibling.Mesh.(interface {
 	Seat(delivery any) *gather.Seat
 	// Now returns the time by the clock of the mesh that made a *[mesh.Delivery].
 	Now(delivery any) time.Time
-	// NotedIn names the inbox that has the note of a *[mesh.Delivery].
-	NotedIn(delivery any, inbox string)
 })
