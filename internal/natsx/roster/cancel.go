@@ -41,7 +41,7 @@ func (c *Cancellation) IsOf(run Run) bool {
 }
 
 // Cancel asks the run's process to end the handler's context. It waits until the handler has returned, or for wait. An
-// unanswered request stays valid. token is as in [WasListed].
+// unanswered request stays valid. token is the process's instance as a token of a key.
 func Cancel(ctx context.Context, bucket *kv.Bucket, token string, run Run, now time.Time, wait time.Duration) (CancelResult, error) {
 	key := floors.Cancel.Key(token)
 	isAsked := func(c Cancellation) bool { return c.IsOf(run) }

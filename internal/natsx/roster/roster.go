@@ -104,13 +104,6 @@ func List(ctx context.Context, bucket *kv.Bucket, now time.Time) ([]Process, err
 	return list, err
 }
 
-// WasListed reports whether a process is listed, or has left the list within about an hour: its deleted record leaves a
-// marker for that long. token is the process's instance as a token of a key.
-func WasListed(ctx context.Context, bucket *kv.Bucket, token string) (bool, error) {
-	_, revision, _, err := bucket.Get(ctx, floors.Process.Key(token))
-	return revision > 0, err
-}
-
 // DeleteStale removes the records of killed processes.
 func DeleteStale(ctx context.Context, bucket *kv.Bucket, now time.Time) error {
 	var gone []string
