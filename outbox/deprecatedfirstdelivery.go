@@ -3,10 +3,8 @@ package outbox
 import (
 	"cmp"
 	"context"
-	sqldriver "database/sql/driver"
 
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
@@ -51,13 +49,9 @@ func FirstDeliveryIn[T any](ctx context.Context, s Schema, tx SQLTx, d mesh.Deli
 		return false, refuseTx("was begun by Handle or OnceSQL, which has noted the event: remove the call of FirstDelivery")
 	}
 	note := inbox.Note{Schema: store.Schema(s), Subscription: d.Subscription, Event: &d.Event}
-	xid, name, err := note.InsertSQL(ctx, conn)
-	if seat := meshaccess.Private.Seat(&d); seat != nil && (xid != "" || err != nil) { // an error breaks the transaction, which not every driver's Commit reports
-		seat.Noted(conn.DB.(sqldriver.Tx), xid)
-	}
+	xid, _, err := note.InsertSQL(ctx, conn)
 	if err != nil {
 		return false, note.Failed(s.explainMissing(err))
 	}
-	meshaccess.Private.NotedIn(&d, name)
 	return xid != "", nil
 }
