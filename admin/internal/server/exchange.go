@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/url"
@@ -96,7 +95,10 @@ func (x *exchange) run(ctx context.Context) error {
 		}
 		return x.fail(problem.New(404, problem.CodeNoPath, "there is no such path: GET /openapi.json lists them"))
 	}
-	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // read the raw body, because Ctx.Body would decompress it
+	x.body = x.c.Request().Body()                          // read the raw body, because Ctx.Body would decompress it
+	if text, wrong := input.Decode(x.body); wrong == nil { // otherwise it is no JSON either, and is refused later
+		x.body = text
+	}
 	x.canonicalPath()
 	var other *client.OutboxInfo
 	p := x.admit(ctx)

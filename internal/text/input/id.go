@@ -24,8 +24,10 @@ func ID(text string) string {
 }
 
 // Lines returns the lines of a text that are not blank, trimmed.
-func Lines(text string) (lines []string) {
-	for line := range strings.Lines(text) {
+func Lines(text string) []string { return filled(splitLines(text)) }
+
+func filled(all []string) (lines []string) {
+	for _, line := range all {
 		line = trim(line)
 		if line != "" {
 			lines = append(lines, line)
@@ -58,10 +60,11 @@ func IDs(text, column string) (ids []string, err error) {
 	if lines := Lines(text); len(lines) > 0 && expandedRecordHeader.MatchString(lines[0]) {
 		return expandedIDs(lines, column)
 	}
-	text, comma := withoutPreamble(text, column)
-	lines := Lines(text)
+	table := splitLines(text)
+	comma := blankPreamble(table, column)
+	lines := filled(table)
 	ruled := len(lines) > 1 && psqlDecorationLine.MatchString(lines[1]) && !strings.ContainsAny(lines[1], "(0123456789")
-	rows, err := parseTable(text, comma)
+	rows, err := parseTable(table, comma)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -112,11 +115,11 @@ func countFilled(cells []string) (n int) {
 	return n
 }
 
-// parseTable splits the data lines of text into cells. If comma is 0, the first separator character in the text is the
-// delimiter.
-func parseTable(text string, comma rune) (rows []row, err error) {
+// parseTable splits the lines that hold data into cells. If comma is 0, their first separator character is the delimiter.
+func parseTable(lines []string, comma rune) (rows []row, err error) {
 	var data strings.Builder
-	for line := range strings.SplitSeq(strings.ReplaceAll(text, "│", "|"), "\n") {
+	for _, line := range lines {
+		line = strings.ReplaceAll(line, "│", "|")
 		if !psqlDecorationLine.MatchString(trim(line)) {
 			data.WriteString(strings.Trim(line, " "))
 		}

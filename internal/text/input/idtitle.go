@@ -9,29 +9,29 @@ import (
 )
 
 // separatorLine matches the first line by which a CSV file tells Excel its delimiter.
-var separatorLine = regexp.MustCompile(`^\s*"?(?i:sep)=([[:punct:]\t])"?[,;\t ]*(?:\n|$)`)
+var separatorLine = regexp.MustCompile(`^\s*"?(?i:sep)=([[:punct:]\t])"?[,;\t ]*$`)
 
 // maxTitleLines bounds the search for a table's header.
 const maxTitleLines = 20
 
-// withoutPreamble blanks the lines that a spreadsheet has above its header, so that line numbers stay right. comma is
+// blankPreamble blanks the lines that a spreadsheet has above its header, so that line numbers stay right. It returns
 // the delimiter that the file declares, or 0.
-func withoutPreamble(text, column string) (table string, comma rune) {
-	if found := separatorLine.FindStringSubmatch(text); found != nil {
-		text = strings.Repeat("\n", strings.Count(found[0], "\n")) + text[len(found[0]):]
+func blankPreamble(lines []string, column string) (comma rune) {
+	first := max(slices.IndexFunc(lines, func(line string) bool { return strings.TrimSpace(line) != "" }), 0)
+	if found := separatorLine.FindStringSubmatch(lines[first]); found != nil {
+		lines[first] = ""
 		comma = rune(found[1][0])
 	}
-	lines := strings.SplitAfterN(text, "\n", maxTitleLines+1)
-	header := headerLine(lines[:min(len(lines), maxTitleLines)], column, comma)
-	return strings.Repeat("\n", header) + strings.Join(lines[header:], ""), comma
+	clear(lines[:headerLine(lines[:min(len(lines), maxTitleLines)], column, comma)])
+	return comma
 }
 
 // headerLine returns the index of the line that names column, or else of the first that names any id, or else 0. It
 // looks no further than the first id, so that no id is dropped as a title.
 func headerLine(lines []string, column string, comma rune) int {
 	other := -1
-	for i, line := range lines {
-		rows, _ := parseTable(line, comma) // a line that is not CSV is no header
+	for i := range lines {
+		rows, _ := parseTable(lines[i:i+1], comma) // a line that is not CSV is no header
 		if len(rows) == 0 {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"jetmesh/internal/text/input"
 )
@@ -65,7 +66,9 @@ func TestSecretIsReadOrRejectedAsAmbiguous(t *testing.T) {
 		"SECRET=" + key:              all("!text before whsec_"),
 		"# for staging\n" + key:      all("!has 2 lines"),
 		"hunter2\xfc":                all("!not UTF-8"),
-		powerShell(key)[2:]:          all("!UTF-16 without a byte order mark"),
+		powerShell(key)[2:]:          all("!line 1, column 2: the text holds a NUL character: save it as UTF-8"),
+		powerShell(key) + "\x00\xd8": all("!line 1, column 15: a character of the UTF-16 text is damaged"),
+		input.BOM + key + "\xfc":     {"!not UTF-8", "!not UTF-8", "!byte order mark"},
 		input.BOM + "\r\n":           all("!holds no secret"),
 		strings.Repeat("x", 100<<10): all("!larger than"),
 	} {
@@ -163,8 +166,11 @@ func TestIDsAreFoundInListsAndTables(t *testing.T) {
 		" error | id\n---+---\n x|$b | $a\n":                                                      "!line 3 does not have the columns",
 		`[{"id": "$a"}]`:                                                                          "!only ids",
 	} {
-		got, err := input.IDs(fill.Replace(text), "id")
-		check(t, text, got, err, fill.Replace(want))
+		for _, end := range []string{"\n", "\r\n", "\r"} {
+			text := strings.ReplaceAll(text, "\n", end)
+			got, err := input.IDs(fill.Replace(text), "id")
+			check(t, text, got, err, fill.Replace(want))
+		}
 	}
 }
 
@@ -193,6 +199,12 @@ func TestYAMLKeepsWhatWasWritten(t *testing.T) {
 		"a: {count: 089, rate: 00.5}":                                         `{"a":{"Count":89,"Rate":0.5}}`,
 		"a: {count: 0x10, rate: 1_000}":                                       `{"a":{"Count":16,"Rate":1000}}`,
 		"a: {count: 1e3}\nb: {count: 8.0}":                                    `{"a":{"Count":1000},"b":{"Count":8}}`,
+		"a: &base {count: 1}\n---\nb: *base":                                  `{"a":{"Count":1},"b":{"Count":1}}`,
+		"a:\n  text: !":                                                       "!:2: YAML drops a value",
+		"a:\n  text: *PATH":                                                   "!:2: is not valid YAML: write a value that begins with *",
+		"a:\n  text: 'hunter2'#x":                                             "!:2: is not valid YAML: put a space before the #",
+		"a:\n  text: 'hunter2\n  count: 1\n":                                  "!:2: is not valid YAML: close the quote",
+		"a:\n  text: hunter2\xfc":                                             "!:2: the byte in column 16 is not UTF-8",
 		"a: {count: 2.5}":                                                     "!:1: count must be a whole number",
 		"a: {count: 1.000}":                                                   "!:1: count must be a whole number",
 		"a: {rate: .nan}":                                                     "!:1: rate must be a number",
@@ -209,10 +221,16 @@ func TestYAMLKeepsWhatWasWritten(t *testing.T) {
 		"// types\n{\"a\": {}}":                                               "!:1: is not valid YAML: a comment begins with #",
 		"a: &a {any: [*a]}":                                                   "!nested too deeply",
 		"{\"a\": {},\n \"b\": {\"txt\": 1}}":                                  "!:2: unknown field",
-		"{\"a\": {}\n \"b\": {}}":                                             "!:2:2: is not valid JSON",
+		"{\"a\": {}\n \"b\": {}}":                                             "!:2: is not valid YAML: close the quote or bracket, and put commas between",
 	} {
-		values, err := input.DecodeYAML[entry](saved(t, text), input.Prose)
-		got, _ := json.Marshal(values)
-		check(t, text, string(got), err, want)
+		forms := []string{text}
+		if utf8.ValidString(text) {
+			forms = append(forms, input.BOM+strings.ReplaceAll(text, "\n", "\r\n"), powerShell(text))
+		}
+		for _, text := range forms {
+			values, err := input.DecodeYAML[entry](saved(t, text), input.Prose)
+			got, _ := json.Marshal(values)
+			check(t, text, string(got), err, want)
+		}
 	}
 }

@@ -19,14 +19,14 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Reason)
 }
 
-// JSON checks that data is one JSON value in an encoding that [Text] accepts. It returns the value as UTF-8 without a
+// JSON checks that data is one JSON value in an encoding that [Decode] accepts. It returns the value as UTF-8 without a
 // byte order mark, but otherwise unchanged.
 func JSON(data []byte) ([]byte, error) {
-	data, err := toUTF8(data)
-	if err != nil {
-		return nil, err
+	data, wrong := Decode(data)
+	if wrong == nil {
+		wrong = CheckJSON(data)
 	}
-	if wrong := CheckJSON(data); wrong != nil {
+	if wrong != nil {
 		return nil, wrong
 	}
 	return data, nil
@@ -34,14 +34,8 @@ func JSON(data []byte) ([]byte, error) {
 
 // CheckJSON returns nil if data is one JSON value in UTF-8.
 func CheckJSON(data []byte) *SyntaxError {
-	if !utf8.Valid(data) {
-		for at := 0; ; {
-			c, size := utf8.DecodeRune(data[at:])
-			if c == utf8.RuneError && size == 1 {
-				return syntaxError(data, at, "this byte is not UTF-8: save the text as UTF-8")
-			}
-			at += size
-		}
+	if at := invalidByte(data); at >= 0 {
+		return syntaxError(data, at, "this byte is not UTF-8: save the text as UTF-8")
 	}
 	if json.Valid(data) {
 		return nil
@@ -54,11 +48,29 @@ func CheckJSON(data []byte) *SyntaxError {
 	return syntaxError(data, at, jsonAdvice(data[:at], data[at:]))
 }
 
+// invalidByte returns the index of the first byte that is not UTF-8, or -1.
+func invalidByte(data []byte) int {
+	if utf8.Valid(data) {
+		return -1
+	}
+	for at := 0; ; {
+		c, size := utf8.DecodeRune(data[at:])
+		if c == utf8.RuneError && size == 1 {
+			return at
+		}
+		at += size
+	}
+}
+
 func syntaxError(data []byte, at int, reason string) *SyntaxError {
-	before := data[:at]
-	line := before[bytes.LastIndexAny(before, "\r\n")+1:]
+	line, column := position(data[:at])
+	return &SyntaxError{Line: line, Column: column, Reason: reason}
+}
+
+// position returns the line and column of the character that follows before.
+func position(before []byte) (line, column int) {
 	breaks := bytes.Count(before, []byte("\n")) + bytes.Count(before, []byte("\r")) - bytes.Count(before, []byte("\r\n"))
-	return &SyntaxError{Line: breaks + 1, Column: utf8.RuneCount(line) + 1, Reason: reason}
+	return breaks + 1, utf8.RuneCount(before[bytes.LastIndexAny(before, "\r\n")+1:]) + 1
 }
 
 // jsonAdvice explains the first character of rest, at which the parser stopped.

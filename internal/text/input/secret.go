@@ -43,7 +43,7 @@ func ReadSecret(path string, kind SecretKind) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return trim(line) == "" })
+	lines := slices.DeleteFunc(splitLines(text), func(line string) bool { return trim(line) == "" })
 	switch {
 	case len(lines) == 0:
 		return "", fmt.Errorf("%s %w", path, ErrNoSecret)

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	encoding "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // MaxFile is the maximum size in bytes of a settings, secret or certificate file.
@@ -48,41 +49,38 @@ func ReadText(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := Text(data)
-	if err != nil {
-		return "", fmt.Errorf("%s:1: %w", path, err)
+	text, wrong := Decode(data)
+	if wrong != nil {
+		return "", fmt.Errorf("%s:%d: %s", path, wrong.Line, wrong.Reason)
+	}
+	return string(text), nil
+}
+
+// Text is [Decode] for a string.
+func Text(data []byte) (string, error) {
+	text, wrong := Decode(data)
+	if wrong != nil {
+		return "", wrong
+	}
+	return string(text), nil
+}
+
+// Decode converts UTF-8, or UTF-16 with a byte order mark, to UTF-8 without a mark. It keeps line ends. It also keeps
+// invalid UTF-8, which each format refuses where it matters.
+func Decode(data []byte) ([]byte, *SyntaxError) {
+	text, _, _ := transform.Bytes(encoding.BOMOverride(transform.Nop), data) // it replaces what it cannot decode
+	if at := bytes.IndexByte(text, 0); at >= 0 {
+		return nil, syntaxError(text, at, "the text holds a NUL character: save it as UTF-8")
+	}
+	if replacement := []byte("\ufffd"); bytes.Count(text, replacement) > bytes.Count(data, replacement) {
+		return nil, syntaxError(text, bytes.Index(text, replacement), "a character of the UTF-16 text is damaged: correct it, and save the text as UTF-8")
 	}
 	return text, nil
 }
 
-// Text decodes UTF-8, or UTF-16 with a byte order mark. It drops the mark and converts all line endings to LF. Invalid
-// UTF-8 bytes are kept, since they do no harm in a comment.
-func Text(data []byte) (string, error) {
-	data, err := toUTF8(data)
-	return newlines.Replace(string(data)), err
-}
+var lineEnd = regexp.MustCompile(`\r\n?|\n`)
 
-var newlines = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
-// toUTF8 is like Text, but leaves line endings unchanged.
-func toUTF8(data []byte) ([]byte, error) {
-	unsupported := func(name string) ([]byte, error) {
-		return nil, fmt.Errorf("the file is encoded as %s: save it as UTF-8", name)
-	}
-	switch start := data[:min(len(data), 8)]; {
-	case bytes.Contains(start, []byte{0, 0, 0}):
-		return unsupported("UTF-32")
-	case bytes.HasPrefix(start, []byte{0xff, 0xfe}), bytes.HasPrefix(start, []byte{0xfe, 0xff}):
-		decoded, err := encoding.UTF16(encoding.LittleEndian, encoding.ExpectBOM).NewDecoder().Bytes(data)
-		if err != nil || bytes.ContainsRune(decoded, utf8.RuneError) {
-			return unsupported("UTF-16, but damaged")
-		}
-		data = decoded
-	case bytes.Count(start, []byte{0}) > 1:
-		return unsupported("UTF-16 without a byte order mark")
-	}
-	return bytes.TrimPrefix(data, []byte(BOM)), nil
-}
+func splitLines(text string) []string { return lineEnd.Split(text, -1) }
 
 // isBlank reports whether c is white space or a zero-width character.
 func isBlank(c rune) bool { return unicode.IsSpace(c) || unicode.Is(unicode.Cf, c) }

@@ -1,18 +1,20 @@
 package input
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // YAML is a parsed YAML or JSON file that maps names to values. Several documents in one file are merged.
 type YAML struct {
 	Path    string
 	Entries []Entry
+
+	content Content
 }
 
 // An Entry is a name and its value, with aliases resolved.
@@ -29,15 +31,15 @@ const (
 	Prose
 )
 
-// ReadYAML reads a file in any encoding that [Text] accepts. On error, the result still holds the entries that could be
+// ReadYAML reads a file in any encoding that [Decode] accepts. On error, the result still holds the entries that could be
 // read.
 func ReadYAML(path string, content Content) (YAML, error) {
-	f := YAML{Path: path}
+	f := YAML{Path: path, content: content}
 	text, err := ReadText(path)
 	if err != nil {
 		return f, err
 	}
-	documents, err := f.parse(text, content)
+	documents, err := f.parse(text)
 	if err != nil {
 		return f, err
 	}
@@ -52,15 +54,15 @@ func ReadYAML(path string, content Content) (YAML, error) {
 		case top.Kind == yaml.MappingNode:
 			all.Content = append(all.Content, top.Content...)
 		case !isNull(top):
-			return f, f.errorf(top, "must be lines of the form `name: value`")
+			return f, f.errorf(top.Line, "%s", cmp.Or(lineProblem(top.Value), "must be lines of the form `name: value`"))
 		}
 	}
 	f.Entries, err = f.entries(all)
 	return f, err
 }
 
-func (f YAML) errorf(at *yaml.Node, format string, args ...any) error {
-	return fmt.Errorf("%s:%d: %s", f.Path, at.Line, fmt.Sprintf(format, args...))
+func (f YAML) errorf(line int, format string, args ...any) error {
+	return fmt.Errorf("%s:%d: %s", f.Path, line, fmt.Sprintf(format, args...))
 }
 
 // Resolve returns the target of an alias node. It returns any other node unchanged.
@@ -79,17 +81,23 @@ const (
 	maxDepth = 200
 )
 
-// check rejects recursive or excessive aliases, and values that YAML drops because it reads them as a tag or an anchor.
+// check rejects recursive or excessive aliases, values that YAML drops because it reads them as a tag or an anchor, and
+// artifacts of pasting in [Settings].
 func (f YAML) check(n *yaml.Node, depth int, budget *int) error {
 	*budget--
 	n = Resolve(n)
 	switch {
 	case depth > maxDepth || *budget < 0:
-		return f.errorf(n, "is nested too deeply, or its aliases repeat too much")
-	case n.Kind == yaml.ScalarNode && n.Value == "" && (n.Anchor != "" && isNull(n) || !strings.HasPrefix(n.ShortTag(), "!!")):
-		return f.errorf(n, "YAML drops a value that begins with ! or &: put it in single quotes")
+		return f.errorf(n.Line, "is nested too deeply, or its aliases repeat too much")
+	case n.Kind == yaml.ScalarNode && n.Value == "" && n.Style&^yaml.TaggedStyle == 0 && (n.Anchor != "" || !isNull(n)):
+		return f.errorf(n.Line, "YAML drops a value that begins with ! or &: put it in single quotes")
 	}
-	for _, child := range n.Content {
+	for i, child := range n.Content {
+		if f.content == Settings {
+			if problem := scalarProblem(child, n.Kind == yaml.MappingNode && i%2 == 0); problem != "" {
+				return f.errorf(child.Line, "%s", problem)
+			}
+		}
 		if err := f.check(child, depth+1, budget); err != nil {
 			return err
 		}
@@ -116,15 +124,15 @@ func (f YAML) entries(mapping *yaml.Node) ([]Entry, error) {
 		key, value := Resolve(mapping.Content[i]), Resolve(mapping.Content[i+1])
 		switch {
 		case key.Kind != yaml.ScalarNode:
-			errs = append(errs, f.errorf(key, "a name is expected"))
+			errs = append(errs, f.errorf(key.Line, "a name is expected"))
 		case key.ShortTag() == "!!merge":
 			more, err := f.mergedEntries(value)
 			merged = append(merged, more...)
 			errs = append(errs, err)
 		case key.Style == 0 && trim(key.Value) != key.Value:
-			errs = append(errs, f.errorf(key, "a no-break space or an invisible character stands beside the name: delete it, and indent with plain spaces"))
+			errs = append(errs, f.errorf(key.Line, "a no-break space or an invisible character stands beside the name: delete it, and indent with plain spaces"))
 		case lines[key.Value] > 0:
-			errs = append(errs, f.errorf(key, "%s was given before, in line %d", displayName(key), lines[key.Value]))
+			errs = append(errs, f.errorf(key.Line, "%s was given before, in line %d", displayName(key), lines[key.Value]))
 		default:
 			lines[key.Value] = key.Line
 			own = append(own, Entry{key, value})
@@ -147,7 +155,7 @@ func (f YAML) mergedEntries(value *yaml.Node) (all []Entry, err error) {
 	for _, source := range sources {
 		source = Resolve(source)
 		if source.Kind != yaml.MappingNode {
-			return nil, f.errorf(source, "<< takes a mapping, or a list of mappings")
+			return nil, f.errorf(source.Line, "<< takes a mapping, or a list of mappings")
 		}
 		more, err := f.entries(source)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // DecodeYAML reads a file that maps names to values of type T, a struct with yaml tags. Unknown fields are errors.
@@ -69,7 +69,7 @@ func (f YAML) decode(name string, n *yaml.Node, to reflect.Value) (err error) {
 		}
 	}
 	if err != nil {
-		return f.errorf(n, "%s %v", name, err)
+		return f.errorf(n.Line, "%s %v", name, err)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (f YAML) decodeFields(name string, n *yaml.Node, to reflect.Value) error {
 		if i := slices.Index(known, e.Key.Value); i >= 0 {
 			errs = append(errs, f.decode(known[i], e.Value, to.Field(i)))
 		} else {
-			errs = append(errs, f.errorf(e.Key, "unknown field: %s takes %s", name, strings.Join(known, ", ")))
+			errs = append(errs, f.errorf(e.Key.Line, "unknown field: %s takes %s", name, strings.Join(known, ", ")))
 		}
 	}
 	return errors.Join(errs...)

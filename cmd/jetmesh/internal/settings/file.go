@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"jetmesh/internal/text/input"
 	"jetmesh/internal/text/spelling"

@@ -13,7 +13,7 @@ import (
 )
 
 // The NATS options in this file reread their files for each connection, so a renewed certificate or credential needs no
-// restart. They replace the client's own options, which fail on a byte order mark.
+// restart. Unlike the client's own options, they read through package input, as for every other text file.
 
 func natsTLS(ca, cert, key string) (nats.Option, error) {
 	var roots nats.RootCAsHandler
