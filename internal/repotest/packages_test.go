@@ -7,7 +7,6 @@ var packages = []string{
 	"internal/text/clip",
 	"internal/text/quantity",
 	"internal/clockskew",
-	"internal/compat",
 	"internal/slowlock",
 	"internal/retry",
 	"internal/tenant",

@@ -233,7 +233,7 @@
     - "no room for new failure records: replay or skip failed events, forget removed subscriptions, or enlarge the stream"
   note: "The stream `KV_mesh-failures` is [90 % full](docs/operating/runbook.md#a-full-stream)."
 - lines:
-    - "events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`"
+    - "events were removed from the stream before the tap had handled them: resend them from the outbox with `jetmesh subs resend`"
   note: "See [A tap missed events](docs/operating/runbook.md#a-tap-missed-events)."
 - lines:
     - "recreating the durable"
@@ -496,7 +496,7 @@
   note: "Level info. Allow the server's NATS user the subjects `mesh.admin.>`, as `remedy` says."
 - lines:
     - "an outbox's hidden fields are unknown, so all fields are hidden"
-  note: "[Start or upgrade](docs/operating/outboxes.md#hidden-fields) the admin server of the outbox in `outbox`."
+  note: "[Start](docs/operating/outboxes.md#hidden-fields) the admin server of the outbox in `outbox`."
 - lines:
     - "this outbox has taken over from one that was dropped"
   note: "`source` is the dropped outbox's id. See [A database that is created again](docs/operating/outboxes.md#a-database-that-is-created-again)."
