@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/upkeep"
 )
 
-// checkProcessClashes reports subscriptions whose processes run different programs or use different MaxRetries.
+// checkProcessClashes reports subscriptions whose processes run different programs or use different MaxAttempts.
 var checkProcessClashes = check{"subscription.programs", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
@@ -26,7 +26,7 @@ var checkProcessClashes = check{"subscription.programs", func(ctx context.Contex
 			findings = append(findings, f)
 		}
 		if c.MaxRetries != nil {
-			f := ok("its processes differ in MaxRetries: %s", strings.Trim(fmt.Sprint(c.MaxRetries), "[]")).
+			f := ok("its processes differ in MaxAttempts: %s", strings.Trim(fmt.Sprint(c.MaxRetries), "[]")).
 				level(Warning, "deploy them all with the same setting").fact("maxRetries", c.MaxRetries).advises(advice.RetriesDiffer)
 			f.Check = "subscription.settings"
 			f.Subject = c.Subscription

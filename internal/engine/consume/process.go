@@ -161,7 +161,7 @@ func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 		}
 		if c.MaxRetries != nil {
 			advice.RetriesDiffer.Warn(&pool.bus.Log).Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
-				Msg("processes of one subscription differ in MaxRetries: deploy them all with the same setting")
+				Msg("processes of one subscription differ in MaxAttempts: deploy them all with the same setting")
 		}
 	}
 }
