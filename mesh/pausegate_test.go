@@ -37,7 +37,8 @@ func (e *env) resume(subscription string) {
 	}
 }
 
-// In each case one handler runs when the pause begins, and the process holds the other events. It has the fewest permissions that a NATS user may have.
+// In each case one handler runs when the pause begins, and the process holds the other events. It has the fewest
+// permissions that a NATS user may have.
 //
 //test:race
 func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {

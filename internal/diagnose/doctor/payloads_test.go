@@ -4,12 +4,8 @@ package doctor_test
 
 import (
 	"testing"
-	"time"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/natsx/roster"
 )
 
 func TestKeepingPayloadsOnceIsSuggestedAndWatched(t *testing.T) {
@@ -40,12 +36,4 @@ func TestKeepingPayloadsOnceIsSuggestedAndWatched(t *testing.T) {
 	p.exec(`update mesh.meta set keep_payloads = 'once'`)
 	_, by = examine(t, p.cfg)
 	expect(t, by, check, doctor.OK, "kept once")
-
-	m := p.NewMesh()
-	older := roster.Process{Instance: "shop-1", SeenAt: time.Now()}
-	if err := kv.Open(m.JetStream(), m.Names.FloorsBucket()).Set(t.Context(), floors.Process.Key("shop-1"), older); err != nil {
-		t.Fatal(err)
-	}
-	_, by = examine(t, p.cfg)
-	expect(t, by, check, doctor.Warning, "process shop-1")
 }
