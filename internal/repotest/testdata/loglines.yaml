@@ -495,9 +495,6 @@
     - "this admin server reaches only its own outbox"
   note: "Level info. Allow the server's NATS user the subjects `mesh.admin.>`, as `remedy` says."
 - lines:
-    - "an outbox's hidden fields are unknown, so all fields are hidden"
-  note: "[Start](docs/operating/outboxes.md#hidden-fields) the admin server of the outbox in `outbox`."
-- lines:
     - "this outbox has taken over from one that was dropped"
   note: "`source` is the dropped outbox's id. See [A database that is created again](docs/operating/outboxes.md#a-database-that-is-created-again)."
 - lines:
