@@ -9,7 +9,7 @@ import (
 // ApplyTopology creates missing streams and buckets and verifies the existing ones. It reports all differences at once,
 // each as a [TopologyError]. Many processes may call it at once. It waits up to 30 seconds for a cluster to form or elect a leader.
 //
-// In the admin role it also sets a stream's unset consumer limit, and upgrades what an earlier release has stored. It
+// In the admin role it also sets a stream's unset consumer limit, and upgrades what an old release has stored. It
 // refuses that upgrade while handlers of such a release run.
 func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
 	_, err := m.topology.ApplyTopology(ctx, t)

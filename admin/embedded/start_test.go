@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/embedded"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -368,4 +369,32 @@ func TestEverythingRunsOnAPoolFromNew2(t *testing.T) {
 	if err := wrong.Migrate(ctx); err == nil || !strings.Contains(err.Error(), "connect to Config.DB") {
 		t.Errorf("with a wrong URL, Migrate returned %v", err)
 	}
+}
+
+func TestRunRefusesToUpgradeWhileARelayWorks(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	err := s.Pool.AcquireFunc(t.Context(), func(conn *pgxpool.Conn) error {
+		return outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 49, false)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	renew := func(ctx context.Context) {
+		_, _ = s.Pool.Exec(ctx, `update mesh.meta set lease_holder = 'old', lease_until = now() + interval '5 s'`) // fails only at the end
+	}
+	renew(t.Context())
+	stopRelay := s.Run("renewals", func(ctx context.Context) error {
+		for range retry.Every(ctx, 100*time.Millisecond) {
+			renew(ctx)
+		}
+		return nil
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
+	defer cancel()
+	if err := s.prepare("early", embedded.Config{}).Run(ctx); err == nil || !strings.Contains(err.Error(), "relay old still works") {
+		t.Errorf("got %v, want a refusal that names the relay", err)
+	}
+	stopRelay()
+	s.start("in time", embedded.Config{}).awaitReadyz(http.StatusOK, "ready")
 }

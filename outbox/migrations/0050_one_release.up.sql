@@ -1,5 +1,5 @@
 -- oldest program: 50
--- Relays of earlier releases can no longer use the outbox, and the triggers that served those releases go.
+-- Shuts out the relays of old releases, and drops their triggers.
 
 -- A standby relay has checked the schema long ago. Without the name that it knows, it fails before it sends anything.
 do $$

@@ -47,7 +47,7 @@ func (u Upgrade) Refusal() error {
 	if len(u.Running) == 0 {
 		return nil
 	}
-	return fmt.Errorf("mesh: an earlier release still runs the handlers of %s: stop the relays and handlers, back up, and then upgrade", u.ListRunning())
+	return fmt.Errorf("mesh: an old release still runs the handlers of %s: stop the relays and handlers, back up, and then upgrade", u.ListRunning())
 }
 
 // ListRunning names the first ten of Running.
@@ -103,7 +103,7 @@ func (m *Manager) PlanUpgrade(ctx context.Context) (Upgrade, error) {
 	if u.From >= u.To {
 		return Upgrade{}, nil
 	}
-	u.Running, err = m.runByEarlierRelease(ctx)
+	u.Running, err = m.runByOldRelease(ctx)
 	return u, err
 }
 
@@ -125,9 +125,9 @@ func (m *Manager) upgrade(ctx context.Context) error {
 	return nil
 }
 
-// runByEarlierRelease returns the subscriptions that only processes of an earlier release run. A killed process stays in
+// runByOldRelease returns the subscriptions that only processes of an old release run. A killed process stays in
 // the roster for minutes, so a subscription counts only if NATS sees it ask for messages, or take some.
-func (m *Manager) runByEarlierRelease(ctx context.Context) ([]string, error) {
+func (m *Manager) runByOldRelease(ctx context.Context) ([]string, error) {
 	processes, err := roster.List(ctx, kv.Open(m.bus.JS, m.bus.Names.FloorsBucket()), m.bus.Now())
 	if err != nil {
 		return nil, fmt.Errorf("mesh: list the running processes: %w", err)

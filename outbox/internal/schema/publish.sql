@@ -3,7 +3,7 @@ create function {{schema}}.topic_copy_id(id uuid, consumer text, run integer) re
     select encode(overlay(uuid_send(id) placing substring(sha256(uuid_send(id) || int4send(run) || convert_to(consumer, 'UTF8')) for 7) from 10), 'hex')::uuid
 $$;
 
--- publish() is outbox.Publish for services in other languages. It has the checks and the result of write(), and with not_before it
+-- publish() is outbox.Client.Publish for services in other languages. It has the checks and the result of write(), and with not_before it
 -- schedules the event. It measures the size of the largest copy that a subscriber can get.
 create function {{schema}}.publish(
     event_type text, aggregate_type text, aggregate_id text, payload bytea,

@@ -46,7 +46,7 @@ and again after each upgrade. It is safe to repeat, also from several machines a
 It needs the schema's owner in JETMESH_DATABASE_URL, and the NATS user admin in JETMESH_ADMIN_NATS_URL
 or JETMESH_NATS_URL.
 
-An upgrade is refused while relays or handlers of an earlier release run. --dry-run works meanwhile.`,
+An upgrade is refused while relays or handlers of the old release run. --dry-run works meanwhile.`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := errors.Join(c.checkGrants(s), c.streams.check(false)); err != nil {
 				return err

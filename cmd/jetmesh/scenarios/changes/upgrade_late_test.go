@@ -34,7 +34,7 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	}
 	early.operate(this, exitFailure, "still runs the handlers of jetmesh-commands, orders, stock", "setup")
 	early.operate(this, exitFailure, "still runs the handlers of jetmesh-commands, orders, stock", "topology", "apply")
-	early.operate(this, exitFailure, "still works on schema mesh: stop the relays", "migrate", "up")
+	early.operate(this, exitFailure, `still works on schema "mesh": stop the relays`, "migrate", "up")
 	early.operate(last, exitOK, "is at this program's version", "migrate", "validate")
 	early.awaitMore("handled")
 
@@ -61,8 +61,13 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 		t.Errorf("a relay of 0.8 has sent %d events of the upgraded outbox", now-sent)
 	}
 
+	t.Log("a forgotten service of 0.8 works on the upgraded database")
+	earlyRelay, earlyService = early.startRelay(this), early.startService(last)
+	early.awaitMore("handled")
+	early.stop(earlyService)
+
 	t.Log("the late team's events wait while its relay is stopped")
-	earlyRelay, earlyService = early.startRelay(this), early.startService(this)
+	earlyService = early.startService(this)
 	early.awaitMore("handled where handled_by = 'this'")
 	lateService = late.startService(last, "CONSUMERS=stock")
 	late.awaitMore("mesh.outbox where status = 'pending'")

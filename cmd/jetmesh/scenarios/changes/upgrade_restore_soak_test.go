@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 )
 
-// Two services go from an earlier release to this one, which meets their open flows and retrying events. At last the bank
-// is restored from a dump that the earlier release has made.
+// Two services go from an old release to this one, which meets their open flows and retrying events. At last the bank
+// is restored from a dump that the old release has made.
 func TestSoakUpgradeAndRestoreOnACluster(t *testing.T) {
 	this := buildThis(t, "shop")
 	for _, name := range []string{"0.5", "0.6", "0.7", "0.8"} {

@@ -13,7 +13,7 @@ import (
 )
 
 // Each release leaves handled, sent and unsent events, and this release goes on from there. The users of Postgres and NATS
-// keep the rights of the first release.
+// keep the rights of 0.1.
 func TestSoakUpgradeFromEachRelease(t *testing.T) {
 	this := buildThis(t, "service")
 	for _, name := range slices.Sorted(maps.Keys(commits)) {

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -101,6 +102,20 @@ func (d *depot) column(query string) []string {
 func (d *depot) awaitRow(tableAndCondition string) {
 	d.t.Helper()
 	meshtest.Await(d.t, "a row in "+tableAndCondition, func() bool { return len(d.column(`select '' from `+tableAndCondition)) > 0 })
+}
+
+func (d *depot) awaitNoRow(tableAndCondition string) {
+	d.t.Helper()
+	var left []string
+	defer func() {
+		if len(left) > 0 {
+			d.t.Log(strings.Join(left, "\n"))
+		}
+	}()
+	meshtest.Await(d.t, "no row in "+tableAndCondition, func() bool {
+		left = d.column(`select jsonb_strip_nulls(to_jsonb(r))::text from (select * from ` + tableAndCondition + `) r`)
+		return len(left) == 0
+	})
 }
 
 // hasEntry reports whether a bucket has an entry that matches a pattern, as its key, a space and its value.
@@ -206,6 +221,7 @@ func newReceiver(t *testing.T) *receiver {
 		name := req.URL.Path + " " + message.Name + message.ID
 		if !r.isOpen {
 			r.refused[name] = true
+			w.Header().Set("Retry-After", "2")
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
@@ -230,7 +246,7 @@ func (r *receiver) hasRefused(prefix string) (found bool) {
 
 const (
 	allRoles    = "relay,webhook,admin"
-	repeatedKey = "the operator's key"
+	repeatedKey = "ticket-7"
 	repeatedAsk = `{"consumer":"paused","eventType":"task","aggregateType":"order","aggregateId":"1","payload":{"Name":"asked"}}`
 )
 
@@ -241,8 +257,12 @@ func (d *depot) storeWork(r release) (asked map[string]any) {
 		secret := clitest.SecretIn(d.t, d.remote(r, command))
 		d.receiver.with(func() { d.receiver.secrets[path] = append(d.receiver.secrets[path], secret) })
 	}
+	const plainSecret = "a secret of the partner's choice"
+	secretFile := filepath.Join(d.t.TempDir(), "secret")
+	clitest.WriteFile(d.t, secretFile, []byte(plainSecret))
+	d.receiver.with(func() { d.receiver.secrets["/flat"] = []string{plainSecret} })
 	hook("/flat", "webhooks create --name flat --subscriber search --url "+d.receiver.URL+"/flat")
-	hook("/flat", "webhooks rotate flat")
+	d.remote(r, "webhooks rotate flat --secret-file "+secretFile)
 	hook("/ordered", "webhooks create --name ordered --ordered --signature-scheme standard --topic entry.booked --url "+d.receiver.URL+"/ordered")
 	hook("/owner", "webhooks create --owner partner --max-attempts 100 --url "+d.receiver.URL+"/owner")
 	d.remote(r, "rules create --name each --source outbox.dispatch-failed --to webhook:"+d.receiver.URL+"/notice")
@@ -255,18 +275,18 @@ func (d *depot) storeWork(r release) (asked map[string]any) {
 	d.remote(r, "subs pause paused --until 1h")
 	asked = d.call("POST", "events", repeatedKey, repeatedAsk)
 	d.exec(`select mesh.write('partner', 'task', 'order', '1', '{"Name":"owned"}');
-		select mesh.write('search', 'order.edited', 'order', 'erased', '{"Name":"secret"}') ;
+		select mesh.write('search', 'order.edited', 'order', '2', '{"Name":"written"}');
+		select mesh.write('mail', 'order.placed', 'order', 'erased', '{"Name":"secret"}');
 		select mesh.write('nobody', 'task', 'order', n::text, '{}') from generate_series(1, 12) n`)
 
 	for _, row := range []string{
 		`mesh.outbox where consumer = 'mail' and aggregate_id = 'retrying' and retry_count > 0`,
 		`mesh.outbox where consumer = 'mail' and aggregate_id = 'postponed' and wait_kind = 'postponed'`,
-		`mesh.outbox where consumer = 'mail' and aggregate_id = 'exhausted' and status = 'failed'`,
 		`mesh.outbox where consumer = 'ledger' and status = 'failed'`,
 		`mesh.outbox where consumer = 'paused' and status = 'dispatching'`,
 		`mesh.outbox where event_type = 'late-charge' and status = 'failed'`,
 		`mesh.outbox where aggregate_id = 'erased' and status = 'dispatched'`,
-		`mesh.flow where progress::jsonb #>> '{steps,-1,status}' = 'waiting' having count(*) = 3`,
+		`mesh.flow where definition <> 'asking' and progress::jsonb #>> '{steps,-1,status}' = 'waiting' having count(*) = 3`,
 		`mesh.flow where progress::jsonb ? 'format'`,
 		`mesh.flow where not progress::jsonb ? 'format'`,
 		`mesh.saga where outcome = 'aborting'`,
@@ -278,7 +298,9 @@ func (d *depot) storeWork(r release) (asked map[string]any) {
 	} {
 		d.awaitRow(row)
 	}
-	for _, name := range []string{"/flat secret", "/ordered retrying", "/owner owned", "/notice", "/alert"} {
+	// This comes last, because the backoff of a notification grows while the receiver refuses it.
+	d.exec(`select mesh.publish('order.placed', 'order', 'exhausted', '{"Name":"exhausted"}')`)
+	for _, name := range []string{"/flat written", "/ordered retrying", "/owner owned", "/notice", "/alert"} {
 		meshtest.Await(d.t, "a request to "+name, func() bool { return d.receiver.hasRefused(name) })
 	}
 	for id, want := range map[string]bool{"random": false, "derived": true} {
@@ -294,15 +316,15 @@ func (d *depot) storeWork(r release) (asked map[string]any) {
 
 // entries are the formats in NATS that the test must cover, by bucket.
 var entries = map[string][]string{
-	"mesh-webhooks": {`^\S+ \{"id":"[^"]+","name":"flat".*"scheme".*"scheme"`, `"name":"ordered".*"v2":\{`},
+	"mesh-webhooks": {`^\S+ \{"id":"[^"]+","name":"flat".*"Scheme":"both"`, `"name":"ordered".*"v2":\{`},
 	"mesh-floors":   {`^topics=consumer=mail .*"renamedTo"`, `"order\.placed":\{"for".*"order\.placed 2160h0m0s"`, `^own_mail .*"defaults":"0\.8"`, `^own_ledger `},
 	"mesh-commands": {`"jetmesh\.outboxes"`},
 	"mesh-rules":    {`^notice\.`, `^alert\.`},
 	"mesh-admin":    {`^outbox-jobs \[\{`, `^erase-jobs \[\{`, `^idem\.`},
 }
 
-// movingFields change without a change of what is stored.
-var movingFields = regexp.MustCompile(`^$`)
+// movingFields change by themselves: the server that holds a job renews it, and an endpoint's short pause ends.
+var movingFields = regexp.MustCompile(`^jobs/.*\.updatedAt$|^webhook-endpoints/[^.]+\.(pausedUntil$|health\.)`)
 
 // Extend this test with each format that a later change converts.
 func testStoredWork(t *testing.T, last, this release) {
@@ -311,9 +333,10 @@ func testStoredWork(t *testing.T, last, this release) {
 
 	// Without a relay and handlers, the records stand still.
 	server := d.serve(last, "admin")
-	skip := d.call("POST", "events/skip-batch", "", `{"filter":{"consumer":"nobody"},"perSecond":1,"reason":"unwanted"}`)["id"].(string)
+	unwanted := d.column(`select json_agg(id)::text from mesh.outbox where consumer = 'nobody'`)[0]
+	skip := d.call("POST", "events/skip-batch", "", `{"ids":`+unwanted+`,"perSecond":1,"reason":"unwanted"}`)["id"].(string)
 	d.call("POST", "jobs/"+skip+"/pause", "", `{}`)
-	meshtest.Await(t, "the job to pause", func() bool { return d.call("GET", "jobs/"+skip, "", "")["status"] == "paused" })
+	meshtest.Await(t, "the job to pause", func() bool { return d.call("GET", "jobs/"+skip, "", "")["state"] == "paused" })
 	release := d.holdErasure()
 	d.call("POST", "erasures", "", `{"aggregateType":"order","aggregateId":"erased","reason":"asked for"}`)
 	before := d.records()
@@ -353,7 +376,7 @@ func testStoredWork(t *testing.T, last, this release) {
 	if got := d.column(schedule); !slices.Equal(got, recurring) {
 		t.Errorf("the schedule changed from %q to %q", recurring, got)
 	}
-	if topics := d.remote(this, "topics ls"); !strings.Contains(topics, "90d") {
+	if topics := d.jetmesh(this, "topics", "ls"); !strings.Contains(topics, "90d") {
 		t.Errorf("the declared retention is gone:\n%s", topics)
 	}
 }
@@ -374,9 +397,9 @@ func (d *depot) finishWork(r release, pausedJob string) {
 	want := []string{
 		"charge asking", "charge derived", "charge final", "charge random", "command retrying", "done derived", "done final", "done random",
 		"ledger retrying", "ledger second", "ledger third",
-		"mail exhausted", "mail handled", "mail postponed", "mail retrying", "mail scheduled", "mail unsent", "paused asked",
+		"mail exhausted", "mail handled", "mail postponed", "mail retrying", "mail scheduled", "mail secret", "mail unsent", "paused asked",
 		"pay aborting", "pay killed", "pay paid", "refund asking", "repay aborting", "repay killed",
-		"search last", "search secret", "sold paid", "undone asking",
+		"search last", "search written", "sold paid", "undone asking",
 	}
 	for _, effect := range want {
 		d.awaitRow(`effects where name = '` + effect + `'`)
@@ -388,7 +411,7 @@ func (d *depot) finishWork(r release, pausedJob string) {
 		`mesh.flow where state not in ('done', 'undone')`,
 		`mesh.saga where outcome not in ('committed', 'compensated')`,
 	} {
-		d.awaitRow(unfinished + ` having count(*) = 0`)
+		d.awaitNoRow(unfinished)
 	}
 	meshtest.Await(t, "the command and the jobs to end", func() bool {
 		return d.call("GET", "compensation-commands", "", "")["items"].([]any)[0].(map[string]any)["status"] == "succeeded" &&

@@ -39,7 +39,7 @@ func (d *depot) begin(ctx context.Context) error {
 	scheduled := keyed(placed.New("scheduled", item{"scheduled"}), "placed:scheduled")
 	scheduled.NotBefore = time.Now().Add(24 * time.Hour)
 	events := []mesh.Event{scheduled, edit("first", time.Hour), opened.New("derived", item{"derived"})}
-	for _, name := range []string{"retrying", "postponed", "exhausted"} {
+	for _, name := range []string{"retrying", "postponed"} {
 		events = append(events, placed.New(name, item{name}))
 	}
 	for _, name := range []string{"retrying", "second", "third"} {
