@@ -1,4 +1,5 @@
 # Tables, then streams: once with each release, before jetmesh.yaml. Its name is new each time: kubectl create, not apply.
+# Before an upgrade, scale the relays and handlers to 0, and back up: see docs/operating/upgrade.md.
 # These are the parts of `jetmesh setup`, kept apart so that each container has only one server's password.
 # Kustomize needs a fixed name: see docs/operating/install.md#kustomize.
 apiVersion: batch/v1
