@@ -24,7 +24,7 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 	changes := []struct{ line, action string }{
 		{"subs resend mail --subscriber mail --from 1h --owner", "refillSubscription"},
 		{"subs set mail --ack-wait 45s", "setSubscription"},
-		{"subs filter mail --consumers mail,sms --force", "filterSubscription"},
+		{"subs filter mail --subscribers mail,sms --force", "filterSubscription"},
 		{"subs rename mail post --force", "renameSubscription"},
 		{"subs move post mailer --no-inbox", "moveSubscription"},
 		{"topics subscribe mail order.placed --from now", "subscribeToTopic"},
@@ -82,5 +82,5 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.Write(meshtest.Event("parcels"))
-	o.expect(exitOK, "1 events skipped", "missing from the audit log", "subs give-up parcels --yes", "--nats-url", server.URL(), "--database-url", o.Pool.Config().ConnString())
+	o.expect(exitOK, "1 event skipped", "missing from the audit log", "subs give-up parcels --yes", "--nats-url", server.URL(), "--database-url", o.Pool.Config().ConnString())
 }

@@ -48,13 +48,13 @@ func TestChangeEventsWereHandledWrongly(t *testing.T) {
 	c.Mu.Lock()
 	delete(c.Effects, wrong)
 	c.Mu.Unlock()
-	refill := []string{"subs", "refill", "mail", "--owner", "--consumer", "mail", "--from", "1h", "--type", "order.paid", "--aggregate-id", "1"}
-	c.Jetmesh(exitOK, "1 events sent", refill...)
+	refill := []string{"subs", "resend", "mail", "--owner", "--subscriber", "mail", "--from", "1h", "--type", "order.paid", "--aggregate-id", "1"}
+	c.Jetmesh(exitOK, "1 event sent", refill...)
 	c.Drained()
 	if c.Lookup(c.Effects, wrong) != 0 {
 		t.Error("the handler ran despite its note")
 	}
-	c.Jetmesh(exitOK, "1 inbox notes deleted", append(refill, "--forget-notes")...)
+	c.Jetmesh(exitOK, "1 inbox note deleted", append(refill, "--forget-notes")...)
 	if row, _ := c.Row(wrong); row.Status != outbox.StatusDispatched {
 		t.Errorf("the row is %s", row.Status)
 	}

@@ -18,13 +18,13 @@ func TestCommandsAreOperated(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	raw := `{ "amount": 12.50,  "note": "<\u001b[2J>" }`
-	written := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --key refunds:payment:refund:P-1 --aggregate-type Order --aggregate-id O/1 --header a=b --max-retries 3 --payload", raw)
+	written := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --subscriber refunds --type refund --key refunds:payment:refund:P-1 --aggregate-type Order --aggregate-id O/1 --header a=b --max-attempts 3 --payload", raw)
 	if len(written) != 1 || written[0].Existing || written[0].Record.Status != "pending" || written[0].Record.MaxRetries != 3 || written[0].Record.Headers["a"] != "b" {
 		t.Fatalf("want one new pending command with 3 retries and the header a=b, got %+v", written)
 	}
 	id := written[0].Record.Id
-	o.expect(exitOK, "already existed", "another payload", "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/1 --key refunds:payment:refund:P-1 --payload 1")
-	o.await(id, "commands ls --consumer refunds --status pending --since 1h")
+	o.expect(exitOK, "already existed", "another payload", "commands enqueue --subscriber refunds --type refund --aggregate-type Order --aggregate-id O/1 --key refunds:payment:refund:P-1 --payload 1")
+	o.await(id, "commands ls --subscriber refunds --status pending --since 1h")
 	shown := answers[commandDocument](o, exitOK, "commands show "+id)
 	if len(shown) != 1 || shown[0].Id != id || shown[0].IdempotencyKey != "refunds:payment:refund:P-1" || !strings.Contains(string(shown[0].Payload), `12.50`) {
 		t.Errorf("want command %s with its key and the payload 12.50, got %+v", id, shown)
@@ -43,9 +43,9 @@ func TestCommandsAreOperated(t *testing.T) {
 	if page := answers[client.CommandPage](o, exitOK, "commands ls --all --limit 1 --type refund"); len(page) != 1 || len(page[0].Items) != 1 || page[0].Items[0].ErrorMessage != "account \x1b[2J closed" {
 		t.Errorf("want one command with the unescaped error message, got %+v", page)
 	}
-	o.expect(exitOK, "command "+id+" is pending", "", "commands replay "+id+" --reset-retries --reason again")
+	o.expect(exitOK, "command "+id+" is pending", "", "commands replay "+id+" --reset-attempts --reason again")
 	o.expect(exitOK, "command "+id+" is running", "", "commands running "+id)
-	o.expect(exitOK, "command "+id+" is succeeded", "", "commands succeed "+id)
+	o.expect(exitOK, "command "+id+" is succeeded", "", "commands mark-handled "+id)
 	for _, action := range []string{"skip", "fail", "replay"} {
 		if p := o.problems(operate.ExitConflict, "commands "+action+" "+id); len(p) != 1 || p[0].Code != "illegal_transition" || p[0].CurrentStatus != "succeeded" || p[0].Target != "command "+id {
 			t.Errorf("%s: got %+v, want illegal_transition for the succeeded command %s", action, p, id)
@@ -55,7 +55,7 @@ func TestCommandsAreOperated(t *testing.T) {
 	o.expect(exitUsage, "", "--status must be waiting, running, retrying", "commands ls --status dispatched") // an event's
 
 	// Some are done, some refused.
-	other := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/2 --payload {}")[0].Record.Id
+	other := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --subscriber refunds --type refund --aggregate-type Order --aggregate-id O/2 --payload {}")[0].Record.Id
 	p := o.problems(operate.ExitPartial, "commands skip "+id+" "+other+" nobody "+other)
 	codes := []string{}
 	for _, p := range p {
@@ -68,8 +68,8 @@ func TestCommandsAreOperated(t *testing.T) {
 	o.expect(operate.ExitConflict, "", "none of 2 commands was done", "commands skip "+id+" "+other)
 
 	// One key, one effect: what is asked again gets the answer of the first time.
-	again := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/3 --payload {} --idempotency-key once")
-	if twice := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/3 --payload {} --idempotency-key once"); twice[0].Record.Id != again[0].Record.Id {
+	again := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --subscriber refunds --type refund --aggregate-type Order --aggregate-id O/3 --payload {} --idempotency-key once")
+	if twice := answers[client.CommandEnqueued](o, exitOK, "commands enqueue --subscriber refunds --type refund --aggregate-type Order --aggregate-id O/3 --payload {} --idempotency-key once"); twice[0].Record.Id != again[0].Record.Id {
 		t.Errorf("want the same command for the same idempotency key, got %+v, %+v", again, twice)
 	}
 }

@@ -161,7 +161,7 @@ func TestWhatIsMeantForOneCallIsNoSetting(t *testing.T) {
 			names[name] = kind
 		}
 	}
-	for _, name := range []string{"yes", "force", "to", "from", "events", "consumers", "dry-run", "reason", "help"} {
+	for _, name := range []string{"yes", "force", "to", "from", "events", "subscribers", "dry-run", "reason", "help"} {
 		if names[name] != "" {
 			t.Errorf("--%s is a setting", name)
 		}

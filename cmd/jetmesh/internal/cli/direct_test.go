@@ -101,10 +101,10 @@ func TestOutboxForgetFreesTheOutcomesOfOneOutbox(t *testing.T) {
 	in.expect(exitFailure, "jetmesh outbox forget "+withoutDurable, "doctor", "-o", "json", "--timeout", "20s")
 	in.expect(exitUsage, "must be a UUID", "outbox", "forget", "*", "--yes")
 	in.expect(exitUsage, "Is its database permanently gone?", "outbox", "forget", source)
-	in.expect(exitOK, "1 messages purged", "outbox", "forget", source, "--yes")
+	in.expect(exitOK, "1 message purged", "outbox", "forget", source, "--yes")
 	in.expect(operate.ExitNotFound, "no outbox", "outbox", "forget", source, "--yes")
 	if left, err := upkeep.UnreadOutcomes(t.Context(), m); err != nil || len(left) != 1 || left[withoutDurable] != 1 {
 		t.Errorf("outcomes left: %v, error %v", left, err)
 	}
-	in.expect(exitOK, "1 messages purged", "outbox", "forget", withoutDurable, "--yes")
+	in.expect(exitOK, "1 message purged", "outbox", "forget", withoutDurable, "--yes")
 }

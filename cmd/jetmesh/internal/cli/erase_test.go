@@ -97,8 +97,8 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	for _, id := range []string{"7", "42"} {
 		w := o.Write(event(id, "works"), event(id, "dies"), event(id, "waits"), event(id, "blocked"))
 		dead = w[1].Row.ID
-		o.expect(exitOK, "", "", `events enqueue --consumer mail --type t --not-before 1d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
-		o.expect(exitOK, "", "", `events enqueue --consumer mail --type t --not-before 2d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
+		o.expect(exitOK, "", "", `events enqueue --subscriber mail --type t --not-before 1d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
+		o.expect(exitOK, "", "", `events enqueue --subscriber mail --type t --not-before 2d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
 		must(o.Pool.Exec(ctx, `select mesh.recur('remind-' || $1, 'mail', 'remind', 'customer', $1, '"private-' || $1 || '"', cron => '0 0 29 2 *')`, id))
 		must(o.Pool.Exec(ctx, `delete from mesh.scheduled where aggregate_id = $1 and not_before > now() + interval '36 hours'`, id)) // its stored answer stays
 		o.expect(exitOK, "", "", "subs resume mail --reason private-"+id)

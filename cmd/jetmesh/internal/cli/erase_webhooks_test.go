@@ -21,7 +21,7 @@ func TestEraseWaitsOnlyForEndpointsThatCanGetTheEvent(t *testing.T) {
 	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
 	setVariable(t, "JETMESH_NATS_URL", roles.URL(mesh.RoleAdmin))
 	roles.As(env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
-	id, _ := o.createHook("--url http://127.0.0.1 --consumer orders --tenant acme --type order.paid") // no process sends its events
+	id, _ := o.createHook("--url http://127.0.0.1 --subscriber orders --tenant acme --type order.paid") // no process sends its events
 	for aggregate, c := range map[string]struct{ tenant, eventType string }{
 		"its-own": {"acme", "order.paid"}, "other-tenant": {"bolt", "order.paid"}, "other-type": {"acme", "order.placed"},
 	} {

@@ -41,9 +41,8 @@ func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
 		filter                     string
 		piped, shown, acted, warns bool
 	}{
-		{filter: "--consumer sms --since BETWEEN", piped: true, shown: true, acted: true},
-		{filter: "--consumer sms --status exhausted --until BETWEEN"},
-		{filter: "--consumer sms --status exhausted,running --until BETWEEN", piped: true, shown: true, acted: true, warns: true},
+		{filter: "--subscriber sms --status exhausted --until BETWEEN", shown: true, acted: true, warns: true},
+		{filter: "--subscriber sms --status exhausted,running --until BETWEEN", piped: true, shown: true, acted: true, warns: true},
 		{filter: "--subscriber sms --since BETWEEN", piped: true, warns: true},
 		{filter: "--since BEFORE --until BETWEEN", shown: true, acted: true, warns: true},
 		{filter: "--subscriber sms --since BEFORE", piped: true, shown: true, acted: true},
@@ -66,7 +65,7 @@ func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
 		check("ls --export csv", "member.joined", test.piped, test.shown)
 		check("skip --dry-run", "1 event would", test.acted, test.acted)
 	}
-	o.expect(exitOK, "1 event would", "", "events replay --dry-run --consumer sms --since "+between)
+	o.expect(exitOK, "1 event would", "", "events replay --dry-run --subscriber sms --until "+between)
 
 	warningOf := func(line string) string {
 		var answer struct{ Warning string }

@@ -50,8 +50,8 @@ func TestEventsAreOperated(t *testing.T) {
 	o := operated(t)
 	mended := o.failing()
 	id := o.writeFailed(1)[0]
-	o.await(id, "events ls --consumer mail --status failed --since 1h")
-	if page := answers[client.EventPage](o, exitOK, "events ls --consumer mail --status failed"); len(page) != 1 || len(page[0].Items) != 1 || page[0].Items[0].Id != id || !strings.Contains(page[0].Items[0].ErrorMessage, "\x1b") {
+	o.await(id, "events ls --subscriber mail --status failed --since 1h")
+	if page := answers[client.EventPage](o, exitOK, "events ls --subscriber mail --status failed"); len(page) != 1 || len(page[0].Items) != 1 || page[0].Items[0].Id != id || !strings.Contains(page[0].Items[0].ErrorMessage, "\x1b") {
 		t.Errorf("want the failed event %s with its unescaped error, got %+v", id, page)
 	}
 	o.await(`no \x1b[2J template`, "events ls")
@@ -59,7 +59,7 @@ func TestEventsAreOperated(t *testing.T) {
 		t.Errorf("want no events older than an hour, got %+v", page)
 	}
 	o.await("mail", "events summary")
-	if sums := answers[client.EventSummary](o, exitOK, "events summary --consumer mail"); len(sums) != 1 || len(sums[0].Groups) != 1 || sums[0].Groups[0].Exhausted != 1 {
+	if sums := answers[client.EventSummary](o, exitOK, "events summary --subscriber mail"); len(sums) != 1 || len(sums[0].Groups) != 1 || sums[0].Groups[0].Exhausted != 1 {
 		t.Errorf("want one group with one exhausted event, got %+v", sums)
 	}
 	groups := answers[client.FailureGroupList](o, exitOK, "events summary --errors --type "+meshtest.Event("mail").Type)
@@ -68,7 +68,7 @@ func TestEventsAreOperated(t *testing.T) {
 	}
 	group := groups[0].Groups[0].Fingerprint
 	o.expect(exitOK, group, "", "events summary --errors")
-	o.expect(exitOK, id, "", "events ls --group "+group+" --status failed,skipped --consumer mail,none --exhausted --sort failed --failed-since 1h")
+	o.expect(exitOK, id, "", "events ls --group "+group+" --status failed,skipped --subscriber mail,none --exhausted --sort failed --failed-since 1h")
 	for _, line := range []string{"--exhausted=false", "--error-code other", "--status skipped,pending"} {
 		if page := answers[client.EventPage](o, exitOK, "events ls "+line); len(page) != 1 || len(page[0].Items) != 0 {
 			t.Errorf("%s: got %+v, want no events", line, page)
@@ -84,7 +84,7 @@ func TestEventsAreOperated(t *testing.T) {
 	mended.Store(true)
 	o.expect(exitOK, "event "+id+" is ", "", "events replay "+id+" --reason", "template added")
 	o.AwaitStatus(id, "dispatched")
-	for _, action := range []string{"skip", "fail", "replay", "mark-dispatched", "dispatch"} {
+	for _, action := range []string{"skip", "fail", "replay", "mark-handled"} {
 		if p := o.problems(operate.ExitConflict, "events "+action+" "+id); len(p) != 1 || p[0].Code != "illegal_transition" || p[0].CurrentStatus != "dispatched" || p[0].Target != "event "+id {
 			t.Errorf("%s: got %+v, want illegal_transition for the dispatched event %s", action, p, id)
 		}
@@ -107,7 +107,7 @@ func TestEventsAreOperated(t *testing.T) {
 	o.AwaitStatus(other, "dispatched")
 
 	raw := `{ "a":  1.50 }`
-	written := answers[client.EventEnqueued](o, exitOK, "events enqueue --consumer mail --type welcome --aggregate-type User --aggregate-id U-1 --payload", raw)
+	written := answers[client.EventEnqueued](o, exitOK, "events enqueue --subscriber mail --type welcome --aggregate-type User --aggregate-id U-1 --payload", raw)
 	if len(written) != 1 || written[0].Existing {
 		t.Fatalf("want one new event, got %+v", written)
 	}
@@ -139,11 +139,11 @@ func TestFailureGroupsAreOperated(t *testing.T) {
 	})
 	o.expect(exitOK, "3 events would be skipped, 0 refused", "", "events skip --dry-run --group "+mail.Fingerprint)
 	o.expect(exitOK, "4 events would be replayed, 0 refused", "", "events replay --dry-run --group "+mail.Fingerprint+" --group "+other.Fingerprint)
-	o.expect(exitOK, "3 events would be marked dispatched", "", "events dispatch --dry-run --exhausted --type "+mail.EventType)
+	o.expect(exitOK, "3 events would be marked dispatched", "", "events mark-handled --dry-run --exhausted --type "+mail.EventType)
 	o.expect(exitOK, "1 event would be marked failed", "", "events fail --dry-run --last-error-code other --error-code manual")
 	o.expect(exitOK, "3 dead letters would be removed", "", "dead discard --dry-run --group "+mail.Fingerprint)
 	o.expect(exitUsage, "", "filter.fingerprint", "events skip --yes --group x")
-	o.expect(exitOK, "3 skipped, 0 refused", "", "events skip --yes --consumer mail,none --group "+mail.Fingerprint+" --error-code "+mail.ErrorCode+" --failed-since 1h")
+	o.expect(exitOK, "3 skipped, 0 refused", "", "events skip --yes --subscriber mail,none --group "+mail.Fingerprint+" --error-code "+mail.ErrorCode+" --failed-since 1h")
 	o.AwaitCount("skipped", 3)
 	o.AwaitStatus(marked, "failed")
 }
@@ -168,7 +168,7 @@ func TestSubscriptionsArePausedAndCompleted(t *testing.T) {
 	o.expect(operate.ExitNotFound, "", "nobody", "subs show nobody")
 	o.expect(exitOK, "subscription mail was resumed", "", "subs resume mail")
 	o.expect(operate.ExitNotFound, "", "subscription nobody", "subs resume nobody")
-	for _, line := range []string{"events ls --consumer", "events replay --consumer", "dead ls --subscription", "subs pause"} {
+	for _, line := range []string{"events ls --subscriber", "events replay --subscriber", "dead ls --subscription", "subs pause"} {
 		o.awaitCompletion("mail\n:4", line)
 	}
 }

@@ -30,8 +30,8 @@ func TestVariantsAreOperatedAndFailedReplaysAreNoSuccess(t *testing.T) {
 	o.expect(exitOK, "bank: status 422", "", "events ls --error-text 422")
 	o.expect(exitOK, "1 event would be skipped", "", "events skip --dry-run --variant 422")
 	o.await("bank: status 422", "dead ls --variant 422")
-	o.expect(exitUsage, "", "must not be empty", "events skip --yes --consumer payouts --error-text", "")
-	o.expect(exitUsage, "", "filter.variant", "events skip --yes --consumer payouts --variant", "")
+	o.expect(exitUsage, "", "must not be empty", "events skip --yes --subscriber payouts --error-text", "")
+	o.expect(exitUsage, "", "filter.variant", "events skip --yes --subscriber payouts --variant", "")
 
 	// On a busy machine the command may end before the handlers.
 	if out := o.expect(exitOK, "3 replayed, 0 refused, ", "", "events replay --yes --variant 503"); strings.Contains(out, "succeeded") {

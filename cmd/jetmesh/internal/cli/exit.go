@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -32,9 +33,9 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 	case asksForJSON(cmd, args):
 		remote.PrintProblem(stderr, operate.AsProblem(err, usage))
 	case usage:
-		_ = operate.Say(stderr, "jetmesh: %v\nRun `%s --help` for usage.", err, cmd.CommandPath())
+		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
 	default:
-		_ = operate.Say(stderr, "jetmesh: %v", err)
+		fmt.Fprintf(stderr, "jetmesh: %v\n", err)
 	}
 	return code
 }

@@ -20,7 +20,7 @@ func TestRepeatedListsAddUp(t *testing.T) {
 		o.Write(event)
 	}
 	for flags, want := range map[string]int{
-		"--status pending --consumer a --consumer b,c":           3,
+		"--status pending --subscriber a --subscriber b,c":       3,
 		"--status pending --type a --type b":                     2,
 		"--status pending --aggregate-type a --aggregate-type b": 2,
 		"--status exhausted --status pending":                    4,

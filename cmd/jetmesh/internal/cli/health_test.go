@@ -72,7 +72,7 @@ func TestCommandsGiveOneVerdictOnASubscriber(t *testing.T) {
 	publish(1)
 	agree("no-process")
 	o.await(`"oldestAt"`, "subs ls --health -o json")
-	o.expect(exitOK, "live   no-process", "", "topics ls"+direct) // the released column keeps its value
+	o.expect(exitOK, "live   no-process", "", "topics ls"+direct) // a pipe's column keeps its value
 	o.await("! No process is running loyalty", "overview")
 	stop = start()
 	agree("healthy")

@@ -98,7 +98,6 @@ func help(cmd *cobra.Command) string {
 	}
 	summary, details, _ := strings.Cut(cmp.Or(cmd.Long, cmd.Short+"."), "\n\n")
 	section("", summary)
-	section("Former name:", formerNameNote(cmd))
 	section("Examples:", cmd.Example)
 	if !cmd.HasParent() {
 		for _, job := range jobs {
@@ -179,4 +178,9 @@ func flagLines(wanted func(*pflag.Flag) bool, sets ...*pflag.FlagSet) string {
 		})
 	}
 	return shown.FlagUsages()
+}
+
+// pathOf returns a command's path without the program's name, such as "events ls".
+func pathOf(cmd *cobra.Command) string {
+	return strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()))
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
@@ -70,35 +69,21 @@ func TestHelpHasNoRetiredWords(t *testing.T) {
 	}
 }
 
-func TestFormerNamesWorkButAreNotOffered(t *testing.T) {
+func TestDeadLettersOfferOnlyTheFlagSubscriber(t *testing.T) {
 	t.Parallel()
-	for former, name := range operate.FormerCommands {
-		group, word, _ := strings.Cut(former, " ")
-		if _, help, _ := runCommand(t, group, word, "--help"); !strings.Contains(help, "\n  jetmesh "+former+" still works, and is now called jetmesh "+name) {
-			t.Errorf("jetmesh %s --help prints:\n%s", former, help)
-		}
-		_, help, _ := runCommand(t, group, "--help")
-		_, offered, _ := runCommand(t, "__complete", group, "")
-		if strings.Contains(help, "\n  "+word+" ") || strings.Contains("\n"+offered, "\n"+word+"\t") || !strings.Contains(offered, strings.Fields(name)[1]+"\t") {
-			t.Errorf("want %s in place of %s:\n%s%s", name, former, help, offered)
-		}
-	}
-	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
-		for former, name := range operate.FormerFlags {
-			if cmd.Flags().Lookup(name) != nil && (cmd.Flags().Lookup(former) == nil || settings.FlagsOf(cmd)[name] != nil) {
-				t.Errorf("%s: --%s must work, and --%s must be no setting", cmd.CommandPath(), former, name)
-			}
-		}
-	}
 	if _, offered, _ := runCommand(t, "__complete", "dead", "ls", "--"); strings.Contains(offered, "--consumer") || !strings.Contains(offered, "--subscriber\t") {
 		t.Errorf("dead ls offers:\n%s", offered)
 	}
+}
+
+func TestContradictorySelectionsAreRefused(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string]string{
-		"events skip --consumer a --subscriber b 1":  "give ids or a filter",
-		"commands skip --consumer a --subscriber b":  "takes one value here",
-		"dead ls --subscription a --subscriber b":    "give only one",
-		"webhooks resend acme":                       "give --since",
-		"webhooks redeliver acme 0197c2f1 --dry-run": "not both",
+		"events skip --subscriber a --subscriber b 1": "give ids or a filter",
+		"commands skip --subscriber a --subscriber b": "takes one value here",
+		"dead ls --subscription a --subscriber b":     "give only one",
+		"webhooks resend acme":                        "give --since",
+		"webhooks resend acme 0197c2f1 --dry-run":     "not both",
 	} {
 		if code, _, errs := runCommand(t, append(strings.Fields(line), "--admin-url", nobody(t))...); code != exitUsage || !strings.Contains(errs, want) {
 			t.Errorf("jetmesh %s: exit code %d, %q; want 2 and %q", line, code, errs, want)
@@ -110,7 +95,7 @@ func TestOtherWordsLeadToTheCommand(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"status": "overview", "failures": "events summary --errors", "flows": "sagas flows", "subscriptions ls": "subs", "list": "events ls",
-		"replay --consumer mail": "events replay", "retry": "events replay", "events retry 1": "events replay", "subs list": "subs ls", "dead delete 1": "dead discard",
+		"replay --subscriber mail": "events replay", "retry": "events replay", "events retry 1": "events replay", "subs list": "subs ls", "dead delete 1": "dead discard",
 	} {
 		code, _, errs := runCommand(t, strings.Fields(line)...)
 		if code != exitUsage || !slices.Contains(strings.Split(errs, "`"), "jetmesh "+want) {

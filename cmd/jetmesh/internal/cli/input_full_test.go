@@ -17,7 +17,7 @@ func TestCommandsTakeFilesAsPeopleSaveThem(t *testing.T) {
 	o.expect(exitOK, "", "", "events ls --since 2020-01-31 --admin-timeout 1d --token-file", token, "--until", "2020-02-01 08:00:00.5+01")
 	o.expect(exitUsage, "", "time zone", "events ls --since", "2020-01-31 08:00:00")
 
-	const enqueue = "events enqueue --consumer mall --type a --aggregate-type order --aggregate-id 1 --payload-file"
+	const enqueue = "events enqueue --subscriber mall --type a --aggregate-type order --aggregate-id 1 --payload-file"
 	id := strings.Fields(o.expect(exitOK, "", "", enqueue, clitest.SettingsFile(t, input.BOM+`{"city":"Köln"}`)))[1]
 	o.expect(exitOK, "Köln", "", "events show", `"`+strings.ToUpper(id)+`"`)
 	o.expect(exitOK, "", "", enqueue, clitest.SettingsFile(t, input.BOM+"{}"), "--content-type", "application/vnd.shop+json")

@@ -160,7 +160,7 @@ func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 	for command, flags := range map[string]string{
 		"webhooks create": "tenant owner",
 		"rules create":    "subscriber type",
-		"subs refill a":   "type aggregate-type aggregate-id",
+		"subs resend a":   "type aggregate-type aggregate-id",
 		"subs give-up a":  "type",
 		"events replay":   "status subscriber tenant type aggregate-type aggregate-id key trace-id",
 		"commands skip":   "subscriber aggregate-id",
@@ -186,8 +186,8 @@ func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 func TestRepeatedFilterIsRefused(t *testing.T) {
 	t.Parallel()
 	changing := []string{"events replay --aggregate-id", "events skip --outbox", "commands skip --subscriber", "dead discard --subscription",
-		"subs refill a --subscriber", "token create --tenant"}
-	reading := []string{"events ls --error-text", "events summary --consumer", "audit ls --actor", "sagas ls --name", "scheduled ls --type",
+		"subs resend a --subscriber", "token create --tenant"}
+	reading := []string{"events ls --error-text", "events summary --subscriber", "audit ls --actor", "sagas ls --name", "scheduled ls --type",
 		"webhooks ls --tenant", "overview --outbox"}
 	for _, line := range slices.Concat(changing, reading) {
 		args := strings.Fields(line)

@@ -40,13 +40,13 @@ func TestAnswersLeadToTheConsole(t *testing.T) {
 	}
 	for line, page := range map[string]string{
 		"overview": "",
-		"events ls --consumer mail --status failed --limit 1 --all": "/events?consumer=mail&status=failed",
-		"events show " + ids[0]:                   "/events/" + ids[0],
-		"events summary --errors --consumer mail": "/failures?consumer=mail",
-		"subs show mail":                          "/subscriptions/mail",
-		"commands ls":                             "/commands",
-		"rules ls":                                "/notifications",
-		"trace " + ids[0]:                         "/find?id=" + ids[0],
+		"events ls --subscriber mail --status failed --limit 1 --all": "/events?consumer=mail&status=failed",
+		"events show " + ids[0]:                     "/events/" + ids[0],
+		"events summary --errors --subscriber mail": "/failures?consumer=mail",
+		"subs show mail":                            "/subscriptions/mail",
+		"commands ls":                               "/commands",
+		"rules ls":                                  "/notifications",
+		"trace " + ids[0]:                           "/find?id=" + ids[0],
 	} {
 		if shown := screen(line); !strings.HasSuffix(shown, "\n"+console+page) {
 			t.Errorf("jetmesh %s ends with %q, want %s", line, shown, page)

@@ -27,7 +27,7 @@ func threeOutboxes(t *testing.T) (shop, billing, stock *operatedMesh) {
 	stock = operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), named("stock"))
 	shop = operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), named("shop"))
 	meshtest.Await(t, "shop to know the others", func() bool {
-		_, _, errs := runCommand(t, "events", "skip", "--consumer", "nobody", "--dry-run")
+		_, _, errs := runCommand(t, "events", "skip", "--subscriber", "nobody", "--dry-run")
 		return strings.Contains(errs, "billing, stock")
 	})
 	return shop, billing, stock
@@ -38,7 +38,7 @@ func TestJSONNamesTheOutboxesThatItLeavesOut(t *testing.T) {
 	shop, _, _ := threeOutboxes(t)
 	id := shop.Write(meshtest.Event("mail"), meshtest.Event("mail"))[0].Row.ID
 	for _, line := range []string{
-		"events replay --consumer fix --yes", "events ls", "events ls --all --limit 1", "published ls", "scheduled ls", "recurring ls",
+		"events replay --subscriber fix --yes", "events ls", "events ls --all --limit 1", "published ls", "scheduled ls", "recurring ls",
 		"sagas ls", "sagas flows", "overview", "relays", "trace " + id, "trace --tree " + id,
 	} {
 		var got struct{ OtherOutboxes []string }
@@ -58,7 +58,7 @@ func TestActionInAllOutboxesReportsRefusals(t *testing.T) {
 	id := billing.Write(meshtest.Event("mail"))[0].Row.ID
 	shop.expect(exitOK, "", "", "events skip --outbox billing "+id)
 	shop.expect(exitOK, "", "", "events replace --outbox billing --payload {} --reason typo "+id) // the original cannot be replayed
-	const replay = "events replay --consumer mail --status skipped --yes "
+	const replay = "events replay --subscriber mail --status skipped --yes "
 	shop.expect(5, id, "", replay+"--outbox billing")
 	shop.expect(5, id, "none of 1 event can be replayed", replay+"--all-outboxes")
 	shop.expect(5, id, "none of 1 event can be replayed", replay+"--all-outboxes -o json")
@@ -107,8 +107,8 @@ func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
 	var replays []string // each has its own endpoint, because no process sends the replayed events
 	for range 3 {
-		id, _ := shop.createHook("--url http://127.0.0.1 --consumer orders --tenant acme")
-		replays = append(replays, "webhooks replay "+id+" --since 1h --yes")
+		id, _ := shop.createHook("--url http://127.0.0.1 --subscriber orders --tenant acme")
+		replays = append(replays, "webhooks resend "+id+" --since 1h --yes")
 	}
 	for _, o := range []*operatedMesh{shop, billing} {
 		o.Relay(outbox.RelayConfig{})

@@ -78,9 +78,9 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	says("erase permit 21 --dry-run --all-outboxes", 0, "searched", "billing: 2 tenants have")
 
 	billing.Write(meshtest.Event("stray"), meshtest.Event("stray"))
-	says("events skip --consumer stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")
-	says("events skip --consumer stray --status pending --dry-run --all-outboxes", 0, "billing: 2 events to skip", "shop: 0 events")
-	says("events skip --consumer stray --status pending --yes --all-outboxes", 0, "billing: job", "2 skipped")
+	says("events skip --subscriber stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")
+	says("events skip --subscriber stray --status pending --dry-run --all-outboxes", 0, "billing: 2 events to skip", "shop: 0 events")
+	says("events skip --subscriber stray --status pending --yes --all-outboxes", 0, "billing: job", "2 skipped")
 	says("subs give-up stray --dry-run"+direct, 3, "Other outboxes are not covered: billing.")
 
 	must(billing.Pool.Exec(t.Context(), `select mesh.publish('order.paid', 'order', 'O-3', '{}')`))(t)

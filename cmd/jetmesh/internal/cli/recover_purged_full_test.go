@@ -17,7 +17,7 @@ import (
 func TestOwedReplayNamesItsPurgedEvents(t *testing.T) {
 	t.Parallel()
 	const (
-		written     = "--consumer orders"
+		written     = "--subscriber orders"
 		published   = "--topic order.placed"
 		purgeCopies = `delete from mesh.outbox;`
 		purgeLog    = `delete from mesh.topic_event; update mesh.topic set purged = published, purged_until = last_at;`

@@ -87,7 +87,7 @@ func (m *lossyMesh) owed() (ids []string) {
 // replayInOverview waits for the line of the overview that replays to an endpoint, and returns its arguments.
 func (m *lossyMesh) replayInOverview(id string) string {
 	m.t.Helper()
-	line := regexp.MustCompile(`(?m)^ +jetmesh (webhooks replay ` + id + ` .*)$`)
+	line := regexp.MustCompile(`(?m)^ +jetmesh (webhooks resend ` + id + ` .*)$`)
 	var found []string
 	meshtest.Await(m.t, "the overview to show the replay", func() bool {
 		_, out, _ := runCommand(m.t, "overview")
@@ -101,9 +101,9 @@ func (m *lossyMesh) awaitNothingOwed() {
 	m.t.Helper()
 	meshtest.Await(m.t, "the overview to show no replay", func() bool {
 		code, out, _ := runCommand(m.t, "overview", "-o", "json")
-		return code == exitOK && !strings.Contains(out, "webhooks replay")
+		return code == exitOK && !strings.Contains(out, "webhooks resend")
 	})
-	if _, out, _ := runCommand(m.t, "doctor"); strings.Contains(out, "webhooks replay") {
+	if _, out, _ := runCommand(m.t, "doctor"); strings.Contains(out, "webhooks resend") {
 		m.t.Errorf("doctor still asks for a replay:\n%s", out)
 	}
 	m.expect(exitOK, "", "", "recover --yes")

@@ -22,7 +22,7 @@ func TestRefillCountsPublishedEventsWhoseCopiesArePurged(t *testing.T) {
 	in.AwaitCount(outbox.StatusDispatched, 3)
 	must(in.Pool.Exec(ctx, `delete from mesh.outbox where aggregate_id < '3'`))(t)
 
-	refill := []string{"subs", "refill", "wallet", "--owner", "--consumer", "wallet", "--from", "1h"}
+	refill := []string{"subs", "resend", "wallet", "--owner", "--subscriber", "wallet", "--from", "1h"}
 	in.expect(exitOK, "warning: 2 published events were not sent", refill...)
 	in.expect(exitOK, "jetmesh topics rebuild wallet", refill...)
 	servers := []string{"--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString()}

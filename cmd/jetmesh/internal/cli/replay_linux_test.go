@@ -92,16 +92,16 @@ func TestManyAreReplayed(t *testing.T) {
 	mended := o.failing()
 	ids := o.writeFailed(12)
 	meshtest.Await(t, "the failures to be listed", func() bool {
-		return answers[client.BatchPreview](o, exitOK, "events replay --consumer mail --dry-run")[0].Count == len(ids)
+		return answers[client.BatchPreview](o, exitOK, "events replay --subscriber mail --dry-run")[0].Count == len(ids)
 	})
-	o.expect(exitOK, "12 events would be replayed, 0 refused", "", "events replay --consumer mail --status failed --dry-run")
-	o.expect(exitUsage, "", "give --yes", "events replay --consumer mail")
+	o.expect(exitOK, "12 events would be replayed, 0 refused", "", "events replay --subscriber mail --status failed --dry-run")
+	o.expect(exitUsage, "", "give --yes", "events replay --subscriber mail")
 
-	p := atTerminal(t, "events", "replay", "--consumer", "mail")
+	p := atTerminal(t, "events", "replay", "--subscriber", "mail")
 	p.sees("Replay 12 events? [y/N] ")
 	p.types("\n")
 	p.ends(exitFailure, "", "not confirmed, nothing was changed")
-	p = atTerminal(t, "events", "replay", "--consumer", "mail")
+	p = atTerminal(t, "events", "replay", "--subscriber", "mail")
 	p.sees("[y/N] ")
 	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestManyAreReplayed(t *testing.T) {
 	}
 
 	// Interrupted, it goes on without us, and is cancelled.
-	p = atTerminal(t, "events", "replay", "--consumer", "mail", "--per-second", "1")
+	p = atTerminal(t, "events", "replay", "--subscriber", "mail", "--per-second", "1")
 	p.sees("[y/N] ")
 	p.types("y\n")
 	p.sees(" / 12")
@@ -137,11 +137,11 @@ func TestManyAreReplayed(t *testing.T) {
 		o.AwaitStatus(id, "failed")
 	}
 	meshtest.Await(t, "all failures to be listed again", func() bool {
-		return answers[client.BatchPreview](o, exitOK, "events replay --consumer mail --dry-run")[0].Count == len(ids)
+		return answers[client.BatchPreview](o, exitOK, "events replay --subscriber mail --dry-run")[0].Count == len(ids)
 	})
 
 	mended.Store(true)
-	p = atTerminal(t, "events", "replay", "--consumer", "mail", "--reason", "template added")
+	p = atTerminal(t, "events", "replay", "--subscriber", "mail", "--reason", "template added")
 	p.sees("[y/N] ")
 	p.types("yes\n")
 	p.ends(exitOK, "12 replayed, 0 refused", "100 %")
@@ -169,7 +169,7 @@ func TestManyAreReplayed(t *testing.T) {
 	o.expect(exitOK, "all refused", "", "jobs show "+id)
 	o.expect(exitOK, id+"\n", "", "__complete jobs wait", "")
 	o.expect(operate.ExitNotFound, "", "job nobody", "jobs wait nobody")
-	o.expect(exitOK, "0 replayed, 0 refused", "", "events replay --consumer nobody --yes")
+	o.expect(exitOK, "0 replayed, 0 refused", "", "events replay --subscriber nobody --yes")
 }
 
 // Dead letters are listed, shown, replayed and removed.
@@ -208,9 +208,9 @@ func TestManyAreSkippedAndMarked(t *testing.T) {
 	o.writeFailed(12)
 	// Discard first: the relay removes the dead letters of settled events.
 	o.expect(exitOK, "12 removed, 0 refused", "", "dead discard --subscription mail --yes")
-	o.expect(exitOK, "12 events would be skipped, 0 refused", "", "events skip --consumer mail --dry-run")
-	o.expect(exitUsage, "", "no terminal to confirm skipping of many events: give --yes", "events skip --consumer mail")
-	id := strings.TrimSpace(o.expect(exitOK, "", "", "events dispatch --consumer mail --yes --detach --per-second 1"))
+	o.expect(exitOK, "12 events would be skipped, 0 refused", "", "events skip --subscriber mail --dry-run")
+	o.expect(exitUsage, "", "no terminal to confirm skipping of many events: give --yes", "events skip --subscriber mail")
+	id := strings.TrimSpace(o.expect(exitOK, "", "", "events mark-handled --subscriber mail --yes --detach --per-second 1"))
 	o.expect(exitOK, "is paused", "", "jobs pause "+id)
 	o.expect(exitOK, "paused", "", "jobs show "+id)
 	o.expect(exitOK, "is running", "", "jobs resume "+id)
@@ -219,7 +219,7 @@ func TestManyAreSkippedAndMarked(t *testing.T) {
 		return !answers[client.JobPage](o, exitOK, "jobs ls")[0].Items[0].FinishedAt.IsZero()
 	})
 	left := o.Count("failed")
-	p := atTerminal(t, "events", "skip", "--consumer", "mail", "--reason", "test orders")
+	p := atTerminal(t, "events", "skip", "--subscriber", "mail", "--reason", "test orders")
 	p.sees(fmt.Sprintf("Skip %d events? [y/N] ", left))
 	p.types("y\n")
 	p.ends(exitOK, fmt.Sprintf("%d skipped, 0 refused", left), "100 %")

@@ -54,7 +54,7 @@ func TestReplayCountsOvertakenEventsAndLeavesThemOut(t *testing.T) {
 		}
 	}
 	o.expect(exitOK, "1 event was overtaken", "", "events replay --dry-run "+overtaken)
-	o.expect(exitOK, "add --leave-out-overtaken", "", "events replay --consumer view --all-outboxes --dry-run")
+	o.expect(exitOK, "add --leave-out-overtaken", "", "events replay --subscriber view --all-outboxes --dry-run")
 	o.expect(exitOK, "0 replayed", "", "events replay --yes --leave-out-overtaken "+overtaken)
 
 	p := atTerminal(t, "events", "replay", "--type", "order.moved")

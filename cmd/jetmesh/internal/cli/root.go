@@ -64,7 +64,6 @@ one without the permission, 5 the record is in the wrong state or has changed, 6
 	root.AddCommand(bench.Commands(&s)...)
 	settings.ReadAsTyped(root)
 	settings.RefuseRepeats(root)
-	keepFormerNames(root)
 	layOutHelp(root)
 	return root
 }

@@ -16,7 +16,7 @@ func TestRules(t *testing.T) {
 	o.expect(exitUsage, "", "--name and --to", "rules create")
 	o.expect(exitUsage, "", "--to must be", "rules create --name n --source saga.dead --to pigeon:s3cr3t")
 	o.expect(exitUsage, "", "source must be one of", "rules create --name n --source saga.alive")
-	o.expect(exitOK, "was created", `has the subscriber "billing"`, "rules create --name night --source outbox.dispatch-failed --consumer billing --to subject:night --to chat:https://chat.example.com/s3cr3t")
+	o.expect(exitOK, "was created", `has the subscriber "billing"`, "rules create --name night --source outbox.dispatch-failed --subscriber billing --to subject:night --to chat:https://chat.example.com/s3cr3t")
 	rules := answers[client.NotificationRuleList](o, exitOK, "rules ls")[0].Items
 	if len(rules) != 1 || !rules[0].Enabled || rules[0].Consumer != "billing" || len(rules[0].Receivers) != 2 {
 		t.Fatalf("want one enabled rule for billing with 2 receivers, got %+v", rules)
@@ -47,7 +47,7 @@ func TestRules(t *testing.T) {
 	o.expect(exitUsage, "", "needs a receiver", "rules update day --secret-file "+file)
 	o.expect(exitUsage, "", "integration key", "rules update day --to pagerduty:short")
 	o.expect(exitOK, "was updated", "no --smtp-address", "rules update day --to email:ops@example.com --to pagerduty:"+key+" --to alert:https://example.com/a --secret-file "+file)
-	o.expect(exitOK, "was updated", "matches nothing", "rules update day --source saga.dead --consumer billing")
+	o.expect(exitOK, "was updated", "matches nothing", "rules update day --source saga.dead --subscriber billing")
 	if out := o.expect(exitOK, "(signed)", "", "rules show day") + o.expect(exitOK, "", "", "rules ls -o json"); strings.Contains(out, "s3cr3t") || strings.Contains(out, key) {
 		t.Errorf("a secret is shown: %s", out)
 	}

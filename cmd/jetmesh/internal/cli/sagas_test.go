@@ -128,7 +128,7 @@ func TestFlowsAreOperated(t *testing.T) {
 	o.expect(exitOK, "flow "+resolved+" is resolved", "may still wait", "sagas resolve "+resolved+" --reason by-hand")
 	o.expect(exitOK, "flow "+skipped+" is undoing", "may still wait", "sagas skip-undo "+skipped+" --reason by-hand")
 	shop.Mend()
-	o.expect(exitOK, "is undoing at stock.reserve", "", "sagas retry "+retried)
+	o.expect(exitOK, "is undoing at stock.reserve", "", "sagas replay "+retried, "--token", o.token("outbox:saga:replay"))
 	o.expect(exitOK, "flow "+waiting+" is running at payment.collect", "", "sagas replay "+waiting)
 	o.expect(exitOK, "is undoing at payment.collect", "", "sagas undo "+waiting+" --reason cancelled")
 	for _, id := range []string{retried, skipped, waiting} {

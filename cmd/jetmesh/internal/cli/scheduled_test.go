@@ -19,7 +19,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 	m := o.admin.Service.Mesh
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(command.Bridge(command.Commands{Mesh: m}), mesh.Handle(mesh.RawRoute("mail", "remind"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	const enqueue = " enqueue --consumer mail --type remind --aggregate-type cart --aggregate-id 42 --payload {} --not-before 1d --key "
+	const enqueue = " enqueue --subscriber mail --type remind --aggregate-type cart --aggregate-id 42 --payload {} --not-before 1d --key "
 	o.expect(exitOK, "is scheduled for", "", "events"+enqueue+"a")
 	o.expect(exitOK, "already existed", "", "events"+enqueue+"a")
 	o.expect(exitOK, "is scheduled for", "", "events"+enqueue+"b")

@@ -125,7 +125,7 @@ func TestEndpointsGoByTheirNames(t *testing.T) {
 	create := func(name, more string) string {
 		return strings.Fields(o.expect(exitOK, "was created", "", "webhooks create --url "+receiver.URL+" --name "+name+more))[1]
 	}
-	id := create("acme", " --consumer orders --retry-client-errors=false")
+	id := create("acme", " --subscriber orders --retry-client-errors=false")
 	event := o.Write(meshtest.Event("orders"))[0].Row.ID
 	o.await(event, "dead ls --subscription endpoint:acme")
 	o.await("is failing in endpoint acme (1 exhausted)", "overview")

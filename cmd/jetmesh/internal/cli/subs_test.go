@@ -78,15 +78,15 @@ func TestSubsCommands(t *testing.T) {
 
 	inUse := "being consumed: stop its processes, or force it (orders)"
 	o.Expect(operate.ExitConflict, "", inUse, "subs", "rename", "orders", "sales")
-	o.Expect(operate.ExitConflict, "", inUse, "subs", "filter", "orders", "--consumers", "stock")
+	o.Expect(operate.ExitConflict, "", inUse, "subs", "filter", "orders", "--subscribers", "stock")
 	o.Expect(operate.ExitConflict, "", inUse, "subs", "rm", "orders", "--yes")
 	stop()
 
 	// Stock's first event is older than all that orders took since.
 	publish("stock")
 	o.Expect(exitUsage, "", "Give --subscribers", "subs", "filter", "orders")
-	o.Expect(exitUsage, "", "consumer must be", "subs", "filter", "orders", "--consumers", "a.b")
-	o.Expect(exitOK, "subscription orders takes stock, orders; 0 handled messages", "", "subs", "filter", "orders", "--consumers", "stock,orders")
+	o.Expect(exitUsage, "", "consumer must be", "subs", "filter", "orders", "--subscribers", "a.b")
+	o.Expect(exitOK, "subscription orders takes stock, orders; 0 handled messages", "", "subs", "filter", "orders", "--subscribers", "stock,orders")
 	if s := o.State("orders"); strings.Join(s.Consumers, " ") != "orders stock" || s.Durable.Pending != 1 {
 		t.Errorf("want the consumers orders and stock with 1 pending message, got %+v", s)
 	}
@@ -99,7 +99,7 @@ func TestSubsCommands(t *testing.T) {
 	}
 
 	o.Expect(exitUsage, "", "give --yes", "subs", "rm", "sales")
-	if code, _, errs := o.Run("n\n", "subs", "rm", "sales"); code != exitFailure || !strings.Contains(errs, "which has 1 waiting messages? [y/N]") {
+	if code, _, errs := o.Run("n\n", "subs", "rm", "sales"); code != exitFailure || !strings.Contains(errs, "which has 1 waiting message? [y/N]") {
 		t.Errorf("code %d, stderr %q", code, errs)
 	}
 	if o.State("sales").Durable == nil {
@@ -158,20 +158,20 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 		t.Errorf("the list %q does not show the gap", list)
 	}
 	from, to := gap.Since.Format(time.RFC3339), gap.Until.Add(time.Second).Format(time.RFC3339)
-	o.Expect(exitUsage, "", "Give --subscriber and --from", "subs", "refill", "hooks")
-	o.Expect(exitUsage, "", "RFC 3339", "subs", "refill", "hooks", "--consumer", "orders", "--from", "yesterday")
-	o.Expect(exitFailure, "", "takes the events of orders, not of stock", "subs", "refill", "hooks", "--consumer", "stock", "--from", from)
-	if out := o.Expect(exitFailure, "", "add --owner", "subs", "refill", "orders", "--consumer", "orders", "--from", from); out != "" {
+	o.Expect(exitUsage, "", "Give --subscriber and --from", "subs", "resend", "hooks")
+	o.Expect(exitUsage, "", "RFC 3339", "subs", "resend", "hooks", "--subscriber", "orders", "--from", "yesterday")
+	o.Expect(exitFailure, "", "takes the events of orders, not of stock", "subs", "resend", "hooks", "--subscriber", "stock", "--from", from)
+	if out := o.Expect(exitFailure, "", "add --owner", "subs", "resend", "orders", "--subscriber", "orders", "--from", from); out != "" {
 		t.Errorf("of what was refused it tells %q", out)
 	}
-	o.Expect(exitFailure, "", "the span is empty", "subs", "refill", "hooks", "--consumer", "orders", "--from", to, "--to", from)
-	o.Expect(exitOK, "3 events sent to hooks, 0 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from, "--to", to)
-	o.Expect(exitOK, "0 events sent to hooks, 3 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from)
+	o.Expect(exitFailure, "", "the span is empty", "subs", "resend", "hooks", "--subscriber", "orders", "--from", to, "--to", from)
+	o.Expect(exitOK, "3 events sent to hooks, 0 were already there, 0 no longer have", "", "subs", "resend", "hooks", "--subscriber", "orders", "--from", from, "--to", to)
+	o.Expect(exitOK, "0 events sent to hooks, 3 were already there, 0 no longer have", "", "subs", "resend", "hooks", "--subscriber", "orders", "--from", from)
 	meshtest.Await(t, "the tap to have them all", func() bool { return tap.Load() == 3 })
 	if n := owner.Load(); n != 3 {
 		t.Errorf("the owner handled %d events, want 3", n)
 	}
-	o.Expect(exitOK, "3 events sent to orders, 0 were already there, 0 no longer have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
+	o.Expect(exitOK, "3 events sent to orders, 0 were already there, 0 no longer have", "", "subs", "resend", "orders", "--subscriber", "orders", "--from", from, "--owner")
 	meshtest.Await(t, "the owner to have them again", func() bool { return owner.Load() == 6 })
 	if g := o.State("hooks").Floor.Gaps[0]; g.RefilledAt.IsZero() || len(g.Open) > 0 {
 		t.Errorf("want a refilled gap, got %+v", g)

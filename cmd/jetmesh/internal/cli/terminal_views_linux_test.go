@@ -18,7 +18,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// adminAnswering stands in for an admin server of another release.
+// adminAnswering stands in for an admin server.
 func adminAnswering(t *testing.T, answer func(r *http.Request) (status int, body string)) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		status, body := answer(r)
@@ -36,15 +36,12 @@ func adminAnswering(t *testing.T, answer func(r *http.Request) (status int, body
 func TestOnlyATerminalAsksForTheLatestDeadLetters(t *testing.T) {
 	t.Parallel()
 	adminAnswering(t, func(r *http.Request) (int, string) {
-		switch query := r.URL.Query(); {
-		case !query.Has("latest"):
+		if !r.URL.Query().Has("latest") {
 			return http.StatusOK, `{"items": [{"seq": 222}, {"seq": 111}]}`
-		case query.Get("eventType") == "old": // as before 0.6
-			return http.StatusUnprocessableEntity, `{"status": 422, "code": "invalid_request", "detail": "unknown parameter"}`
 		}
 		return http.StatusOK, `{"items": [{"seq": 222}]}`
 	})
-	for line, wantEarlier := range map[string]bool{"dead ls": false, "dead ls --history": true, "dead ls -o json": true, "dead ls --type old": true} {
+	for line, wantEarlier := range map[string]bool{"dead ls": false, "dead ls --history": true, "dead ls -o json": true} {
 		if code, shown := screenOf(t, line); code != exitOK || !strings.Contains(shown, "222") || strings.Contains(shown, "111") != wantEarlier {
 			t.Errorf("jetmesh %s: exit code %d; want the earlier letter: %t", line, code, wantEarlier)
 		}
@@ -68,27 +65,7 @@ func TestTerminalReplaysTheDeadLettersThatItLists(t *testing.T) {
 		}
 	}
 	if _, out, _ := runCommand(t, "dead", "replay", "--dry-run", "--type", "t"); !strings.Contains(out, "449 dead letters") {
-		t.Errorf("a pipe gets %q, want the released count", out)
-	}
-}
-
-func TestReleasedFiltersCoverAnOutboxWithAnOlderAdminServer(t *testing.T) {
-	t.Parallel()
-	adminAnswering(t, func(r *http.Request) (int, string) {
-		switch query := r.URL.Query(); {
-		case strings.HasSuffix(r.URL.Path, "/outboxes"):
-			return http.StatusOK, `{"items": [{"name": "new", "own": true}, {"name": "old"}]}`
-		case query.Get("outbox") != "*":
-			return http.StatusOK, `{"items": []}`
-		case query.Has("state") || query.Has("writtenFrom"):
-			return http.StatusOK, `{"items": [], "asked": [{"name": "new", "answered": true}, {"name": "old", "reason": "failed", "detail": "unknown parameter"}]}`
-		}
-		return http.StatusOK, `{"items": [{"id": "e", "outbox": "old", "eventType": "parcel.lost", "status": "failed"}]}`
-	})
-	for _, line := range []string{"events ls --since 1h", "events ls --status retrying"} {
-		if code, shown := screenOf(t, line); code != exitOK || !strings.Contains(shown, "parcel.lost") {
-			t.Errorf("jetmesh %s: exit code %d; want the older outbox's event", line, code)
-		}
+		t.Errorf("a pipe gets %q, want the count of all", out)
 	}
 }
 

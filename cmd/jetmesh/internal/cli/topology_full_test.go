@@ -59,7 +59,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		t.Errorf("with another size: exit code %d, %q, %s", code, lines, errors)
 	}
 
-	// Release 0.1 gave checkpoints no size.
+	// A stored checkpoint bucket may have no size limit.
 	js, err := jetstream.New(roles.Connect(mesh.RoleAdmin))
 	if err != nil {
 		t.Fatal(err)

@@ -151,7 +151,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	m.expect(exitOK, "revoked", "", "token revoke "+m.idOf("leaked", "token ls"))
 	m.expect(exitOK, "was created", "", "rules create --name on-call --source saga.dead --to email:ops@example.com --to chat:https://chat.example.com/s3cr3t")
 	for _, name := range []string{"acme", "gone", "paused"} {
-		m.expect(exitOK, "was created", "", "webhooks create --consumer orders --header X-Key=s3cr3t --name "+name+" --url "+receiver.URL+"/s3cr3t --secret-file "+secret)
+		m.expect(exitOK, "was created", "", "webhooks create --subscriber orders --header X-Key=s3cr3t --name "+name+" --url "+receiver.URL+"/s3cr3t --secret-file "+secret)
 	}
 	m.expect(exitOK, "", "", "webhooks rm "+m.idOf("gone", "webhooks ls"))
 	m.expect(exitOK, "", "", "webhooks disable "+m.idOf("paused", "webhooks ls"))
@@ -214,7 +214,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	id := m.Write(meshtest.Event("orders"))[0].Row.ID
 	meshtest.Await(t, "the endpoint to have a signed event", func() bool { return signed.has(id) })
 
-	replay := "webhooks replay " + m.idOf("acme", "webhooks ls")
+	replay := "webhooks resend " + m.idOf("acme", "webhooks ls")
 	_, times, found := strings.Cut(said, "\njetmesh "+replay)
 	times, _, _ = strings.Cut(times, "\n")
 	if !found || !strings.Contains(said, "were waiting are lost") || !strings.Contains(times, "--all-outboxes") {
@@ -243,7 +243,7 @@ func TestReplayAfterARollbackEndsAtTheRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the stream to be older than the range's precision", func() bool { return time.Since(events.CachedInfo().Created) > 2*time.Second })
-	m.expect(exitOK, "was created", "", "webhooks create --name acme --consumer orders --url https://hooks.example.com/in")
+	m.expect(exitOK, "was created", "", "webhooks create --name acme --subscriber orders --url https://hooks.example.com/in")
 	meshtest.Await(t, "the endpoint's copy", func() (copied bool) {
 		err := m.Pool.QueryRow(t.Context(), `select exists (select from mesh.admin_backup where key like 'endpoint.%')`).Scan(&copied)
 		return err == nil && copied
@@ -282,7 +282,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	if err := os.WriteFile(secret, []byte(receiverSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.expect(exitOK, "was created", "", "webhooks create --name acme --consumer orders --type order.* --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
+	m.expect(exitOK, "was created", "", "webhooks create --name acme --subscriber orders --type order.* --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
 	m.expect(exitOK, "was created", "", "rules create --name on-call --source saga.dead --to chat:https://chat.example.com/s3cr3t")
 	m.loseStore()
 	meshtest.On(t, m.Pool, m.NC)

@@ -72,7 +72,7 @@ func TestBadImportIsDroppedBeforeItRuns(t *testing.T) {
 	}
 
 	const remedy = " 50 waiting events. To select all that wait:\n    jetmesh events skip --status waiting --reason 'bad import' --subscriber mail\n"
-	o.expect(exitOK, "0 skipped", "--status pending leaves out"+remedy, "events skip --status pending --consumer mail --yes --token "+o.token("*"), "--reason", "bad import")
+	o.expect(exitOK, "0 skipped", "--status pending leaves out"+remedy, "events skip --status pending --subscriber mail --yes --token "+o.token("*"), "--reason", "bad import")
 	o.expect(exitOK, "0 skipped", "Without --status, this leaves out"+remedy, "events skip --subscriber mail --yes", "--reason", "bad import")
 	o.expect(exitOK, "50 skipped", "", "events skip --status waiting --subscriber mail --yes")
 	for _, flags := range []string{"", direct} {
@@ -195,28 +195,6 @@ func TestCommandsTakeTheWordsThatTheirListShows(t *testing.T) {
 	o.expect(exitOK, "2 skipped", "", "commands skip --status waiting,exhausted --yes")
 	o.await(ids["exhausted"], "commands ls --status skipped")
 	o.expect(exitOK, "", "There are no commands to skip", "commands skip --status exhausted --yes")
-}
-
-func TestStatusDegradesWithAnOlderAdminServer(t *testing.T) {
-	t.Parallel()
-	adminAnswering(t, func(r *http.Request) (int, string) {
-		switch query := r.URL.Query(); {
-		case !strings.HasSuffix(r.URL.Path, "/events"):
-			return http.StatusNotFound, `{"status": 404, "code": "no_such_path"}`
-		case query.Has("state") || query.Has("tenant") || query.Has("writtenFrom"):
-			return http.StatusUnprocessableEntity, `{"status": 422, "code": "invalid_request", "detail": "unknown parameter"}`
-		}
-		return http.StatusOK, `{"items": [{"id": "` + strings.Join(r.URL.Query()["status"], "+") + `", "status": "dispatching"}]}`
-	})
-	for flags, want := range map[string]string{
-		"--status waiting": "pending+dispatching waiting", "--status pending": "pending waiting", "--status retrying": "failed waiting",
-		"--status running": "needs an admin server of 0.6", "--tenant acme": "needs an admin server of 0.6",
-		"--payload-text ann": "needs an admin server of 0.6", "--status pending --since 1h": "pending waiting",
-	} {
-		if shown := onScreen(t, "events ls "+flags); !strings.Contains(shown, want) {
-			t.Errorf("events ls %s lacks %q", flags, want)
-		}
-	}
 }
 
 func TestListPassesOverEmptyPagesOfATenant(t *testing.T) {

@@ -61,7 +61,7 @@ func TestOldSecretSignsAsBeforeUntilTheOverlapEnds(t *testing.T) {
 	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id)
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
 	if e, err := o.admin.Service.Endpoints.Get(t.Context(), id); err != nil || e.Settings.Scheme != "" {
-		t.Errorf("release 0.2 would refuse the scheme %q with a plain secret: %v", e.Settings.Scheme, err)
+		t.Errorf("the stored settings have the scheme %q, want none beside a plain secret: %v", e.Settings.Scheme, err)
 	}
 
 	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id+" --overlap 0s")
@@ -192,9 +192,9 @@ func TestEndpointTakesTopics(t *testing.T) {
 	const create = "webhooks create --name n --url http://127.0.0.1 --topic "
 	for command, want := range map[string]string{
 		"webhooks update " + written + " --topic order.paid": "create another endpoint",
-		create + "order.*":                       "without *",
-		create + "order.paid --owner billing":    "jetmesh topics subscribe billing",
-		create + "order.paid --consumer billing": "--subscriber webhook-topics",
+		create + "order.*":                         "without *",
+		create + "order.paid --owner billing":      "jetmesh topics subscribe billing",
+		create + "order.paid --subscriber billing": "--subscriber webhook-topics",
 	} {
 		if code, _, errs := runCommand(t, strings.Fields(command)...); code == exitOK || !strings.Contains(errs, want) {
 			t.Errorf("%s: got code %d, %q; want a refusal with %q", command, code, errs, want)

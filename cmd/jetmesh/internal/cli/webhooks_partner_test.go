@@ -15,7 +15,7 @@ func TestRefusedFiltersAndHeaders(t *testing.T) {
 	if code, _, errs := runCommand(t, strings.Fields(create+" --match region=eu --match region=us")...); code != exitUsage || !strings.Contains(errs, "one endpoint for each value") {
 		t.Errorf("two values: code %d, %q", code, errs)
 	}
-	for _, command := range []string{create, "events enqueue --consumer a --type b"} {
+	for _, command := range []string{create, "events enqueue --subscriber a --type b"} {
 		for _, header := range [][]string{{"Authorization: Basic s3cr3t=="}, {"Authorization: Bearer s3cr3t"}, {"=s3cr3t"}, {"X-Key:", "s3cr3t"}, {"X-Key", "s3cr3t"}} {
 			code, out, errs := runCommand(t, append(strings.Fields(command+" --header"), header...)...)
 			if code != exitUsage || !strings.Contains(errs, "NAME=VALUE") || strings.Contains(out+errs, "s3cr3t") {

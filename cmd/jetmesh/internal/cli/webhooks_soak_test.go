@@ -42,7 +42,7 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 	}
 	m.Run("runner of endpoints", runner.Run)
 	turnOnQueues()
-	m.expect(exitOK, "", "", "webhooks create --consumer orders --name acme --url "+receiver.URL+"/acme")
+	m.expect(exitOK, "", "", "webhooks create --subscriber orders --name acme --url "+receiver.URL+"/acme")
 	id := m.idOf("acme", "webhooks ls")
 	queue := endpoints.SubscriptionOf(id)
 

@@ -40,8 +40,8 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitUsage, "", "--header must be NAME=VALUE", "webhooks create --name n --url u --header s3cr3t")
 	o.expect(exitUsage, "", "no such file", "webhooks create --name n --url u --secret-file /nowhere")
 	o.expect(exitUsage, "", "url cannot be used", "webhooks create --name n --url ftp://example.com")
-	o.expect(exitUsage, "", "at least one event id", "webhooks redeliver x")
-	r.Knows(clitest.SecretIn(t, o.expect(exitOK, "was created", "", "webhooks create --name acme --url "+r.URL+"/s3cr3t-path --consumer orders --type order.*")))
+	o.expect(exitUsage, "", "at least one event id", "webhooks resend x")
+	r.Knows(clitest.SecretIn(t, o.expect(exitOK, "was created", "", "webhooks create --name acme --url "+r.URL+"/s3cr3t-path --subscriber orders --type order.*")))
 	list := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items
 	if len(list) != 1 || !list[0].Enabled || !slices.Equal(list[0].Consumers, []string{"orders"}) || !slices.Equal(list[0].EventTypes, []string{"order.*"}) {
 		t.Fatalf("want one enabled endpoint for order.* of orders, got %+v", list)
@@ -55,14 +55,14 @@ func TestWebhooks(t *testing.T) {
 	sent := o.Write(event)[0].Row.ID
 	meshtest.Await(t, "the event", func() bool { return r.Count(sent) == 1 })
 	o.await(sent, "webhooks deliveries "+id)
-	o.expect(exitOK, "is queued for the endpoint", "", "webhooks redeliver "+id+" "+sent+" --reason lost")
+	o.expect(exitOK, "is queued for the endpoint", "", "webhooks resend "+id+" "+sent+" --reason lost")
 	meshtest.Await(t, "the event again", func() bool { return r.Count(sent) == 2 })
 
 	o.expect(exitOK, sent, "", "webhooks deliveries --status 200 --since 1h")
 	o.expect(exitOK, "(100.0%)", "", "webhooks stats "+id)
-	o.expect(exitUsage, "", "give --since", "webhooks retry "+id)
-	o.expect(exitOK, "0 events would be replayed", "", "webhooks retry "+id+" --since 1h --dry-run")
-	o.expect(exitOK, "1 event would be replayed", "", "webhooks replay "+id+" --since 1h --dry-run")
+	o.expect(exitUsage, "", "give --since", "webhooks replay-exhausted "+id)
+	o.expect(exitOK, "0 events would be replayed", "", "webhooks replay-exhausted "+id+" --since 1h --dry-run")
+	o.expect(exitOK, "1 event would be replayed", "", "webhooks resend "+id+" --since 1h --dry-run")
 
 	if out := o.expect(exitOK, "orders", "", "webhooks show "+id); strings.Contains(out, "s3cr3t") {
 		t.Errorf("the secret is shown: %s", out)

@@ -25,7 +25,7 @@ func TestChangeOfFiltersNamesItsEffects(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)
 	o.Relay(outbox.RelayConfig{})
-	id, _ := o.createHook("--url http://127.0.0.1 --consumer orders --type order.paid --match region=eu --match tier=gold")
+	id, _ := o.createHook("--url http://127.0.0.1 --subscriber orders --type order.paid --match region=eu --match tier=gold")
 	update := "webhooks update " + id
 	if _, _, errs := runCommand(t, strings.Fields(update+" --match region=us")...); !strings.Contains(errs, "filter on tier is removed") || strings.Contains(errs, "backlog") {
 		t.Errorf("got %q; want the removed filter, and no backlog", errs)
@@ -50,7 +50,7 @@ func TestShowCountsTheEventsThatWaitWithoutAQueue(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)
 	o.Relay(outbox.RelayConfig{})
-	id, _ := o.createHook("--url http://127.0.0.1 --consumer orders")
+	id, _ := o.createHook("--url http://127.0.0.1 --subscriber orders")
 	o.expect(exitOK, "", "", "webhooks disable "+id)
 	for _, written := range o.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
 		o.AwaitStatus(written.Row.ID, outbox.StatusDispatched)
@@ -62,15 +62,15 @@ func TestReplayLeavesOutErasedEvents(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)
 	o.Relay(outbox.RelayConfig{})
-	id, _ := o.createHook("--url http://127.0.0.1 --consumer orders")
+	id, _ := o.createHook("--url http://127.0.0.1 --subscriber orders")
 	erased := meshtest.Event("orders")
 	erased.AggregateID = "forgotten"
 	all := o.Write(erased, meshtest.Event("orders"))
 	o.AwaitCount(outbox.StatusDispatched, 2)
 	eraser := admin.Eraser{DB: o.Pool, Mesh: must(mesh.New(o.NC, mesh.Config{Logger: o.Log}))(t), By: "ann", SkipUnfinished: true}
 	must(eraser.Erase(t.Context(), erased.AggregateType, erased.AggregateID))(t)
-	o.expect(exitOK, "", "", "webhooks replay "+id+" --since 1h --yes")
-	if _, _, errs := runCommand(t, "webhooks", "redeliver", id, all[0].Row.ID); !strings.Contains(errs, "was erased") {
+	o.expect(exitOK, "", "", "webhooks resend "+id+" --since 1h --yes")
+	if _, _, errs := runCommand(t, "webhooks", "resend", id, all[0].Row.ID); !strings.Contains(errs, "was erased") {
 		t.Errorf("redeliver: got %q; want that the payload was erased", errs)
 	}
 }
@@ -98,13 +98,13 @@ func TestReplayCountsPublishedEventsWithoutACopy(t *testing.T) {
 	})
 	id, _ := o.createHook("--url http://127.0.0.1 --topic order.placed")
 	o.publishOrder("order.placed")
-	replay := "webhooks replay " + id + " --since 1h "
+	replay := "webhooks resend " + id + " --since 1h "
 	o.await("1 event would be replayed", replay+"--dry-run")
 	o.expect(exitOK, `"withoutCopy": 2`, "", replay+"--dry-run -o json")
 	for _, flags := range []string{"--dry-run", "--dry-run --all-outboxes", "--yes --detach", "--yes --detach --all-outboxes"} {
 		o.expect(exitOK, "", "Left out: 2 published events", replay+flags)
 	}
-	if out := o.expect(exitOK, "", "", "webhooks replay "+id+" --since 5m --dry-run -o json"); strings.Contains(out, "withoutCopy") {
+	if out := o.expect(exitOK, "", "", "webhooks resend "+id+" --since 5m --dry-run -o json"); strings.Contains(out, "withoutCopy") {
 		t.Errorf("got %s; want nothing left out of a later period", out)
 	}
 }
@@ -117,9 +117,9 @@ func TestRedeliverFindsAPublishersIDInAnotherOutbox(t *testing.T) {
 	billing.Relay(outbox.RelayConfig{})
 	published := billing.publishOrder("order.placed")
 	meshtest.Await(t, "the copy to be sent, and shop to know billing", func() bool {
-		_, _, errs := runCommand(t, "events", "skip", "--consumer", "nobody", "--dry-run")
+		_, _, errs := runCommand(t, "events", "skip", "--subscriber", "nobody", "--dry-run")
 		sent := must(billing.Pool.Exec(t.Context(), `select from mesh.outbox where status = 'dispatched'`))(t)
 		return sent.RowsAffected() == 1 && strings.Contains(errs, "billing")
 	})
-	shop.expect(exitOK, "is queued", "is in outbox billing", "webhooks redeliver "+id+" "+published)
+	shop.expect(exitOK, "is queued", "is in outbox billing", "webhooks resend "+id+" "+published)
 }

@@ -8,13 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // confirm asks a yes-or-no question, and returns an error unless the answer is yes.
 func confirm(cmd *cobra.Command, question string) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", operate.Reword(cmd.ErrOrStderr(), question))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
 	answer, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":

@@ -17,6 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -112,5 +113,5 @@ func findingsError(r doctor.Report, strict bool) error {
 	if r.Errors == 0 && (!strict || r.Warnings == 0) {
 		return nil
 	}
-	return fmt.Errorf("doctor: %d errors, %d warnings", r.Errors, r.Warnings)
+	return fmt.Errorf("doctor: %s, %s", quantity.Of(r.Errors, "error"), quantity.Of(r.Warnings, "warning"))
 }

@@ -138,5 +138,5 @@ func (s *reportScreen) plain(text string) string {
 		unacked, _ := strconv.Atoi(parts[2])
 		return quantity.Grouped(undelivered+unacked, "event") + " in NATS"
 	})
-	return operate.Reword(s.w, strings.Join(strings.Fields(text), " "))
+	return strings.Join(strings.Fields(text), " ")
 }

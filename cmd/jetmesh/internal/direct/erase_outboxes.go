@@ -12,6 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 // eraseInOutboxes starts an erasure through the admin API, in one outbox or in all, and waits for the jobs.
@@ -158,11 +159,11 @@ func erasuresError(result client.ErasureJobs, dryRun bool) error {
 	case complete == total:
 		return nil
 	case dryRun:
-		return operate.Partial(fmt.Sprintf("only %d of %d outboxes were searched", complete, total))
+		return operate.Partial(fmt.Sprintf("only %d of %s searched", complete, quantity.Phrase(total, "outbox was", "outboxes were")))
 	case unfinished == total:
 		return operate.Conflict("nothing was erased: work is not handled yet. Wait, replay exhausted events, or skip it with --skip-unfinished")
 	}
-	return operate.Partial(fmt.Sprintf("erased in %d of %d outboxes: fix the causes, and run the command again", complete, total))
+	return operate.Partial(fmt.Sprintf("erased in %d of %s: fix the causes, and run the command again", complete, quantity.Phrase(total, "outbox", "outboxes")))
 }
 
 func printList(w io.Writer, title string, lines []string) {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
@@ -36,7 +36,8 @@ Give the clone its own NATS server or --prefix.`,
 			if err != nil {
 				return toAPIError(err)
 			}
-			err = operate.Say(cmd.OutOrStdout(), "the clone is detached: %d events skipped, %d commands ended, %d sagas deleted", done.Events, done.Commands, done.Sagas)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the clone is detached: %s skipped, %s ended, %s deleted\n",
+				quantity.Of(done.Events, "event"), quantity.Of(done.Commands, "command"), quantity.Of(done.Sagas, "saga"))
 			return err
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")

@@ -11,6 +11,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/text/input"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -28,7 +29,7 @@ If it had an admin server, use jetmesh outbox retire, which also takes it off th
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id := input.ID(args[0])
 			ask := func(messages uint64) error {
-				return confirm(cmd, fmt.Sprintf("This deletes %d messages with outcomes of outbox %s.\nIs its database permanently gone?", messages, id))
+				return confirm(cmd, fmt.Sprintf("This deletes %s with outcomes of outbox %s.\nIs its database permanently gone?", quantity.Of(messages, "message"), id))
 			}
 			if yes {
 				ask = nil
@@ -47,7 +48,7 @@ If it had an admin server, use jetmesh outbox retire, which also takes it off th
 				case err != nil:
 					return err
 				}
-				err = operate.Say(cmd.OutOrStdout(), "outbox %s was forgotten: %d messages purged", id, purged)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s was forgotten: %s purged\n", id, quantity.Of(purged, "message"))
 				return err
 			})
 		}}

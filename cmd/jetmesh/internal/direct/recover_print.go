@@ -21,7 +21,7 @@ const (
 
 // say prints a paragraph, wrapped on a terminal.
 func say(w io.Writer, format string, args ...any) {
-	fmt.Fprintln(w, operate.Wrap(operate.Printable(operate.Reword(w, fmt.Sprintf(format, args...))), 2, operate.Width(w)))
+	fmt.Fprintln(w, operate.Wrap(operate.Printable(fmt.Sprintf(format, args...)), 2, operate.Width(w)))
 }
 
 // printPlan says what a repair will do.
@@ -201,7 +201,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 			if r.Unsent != "" {
 				say(w, "Endpoint %s has had its replay, but %s. Tell the partner. This command only ends the alarm:", r.Endpoint, r.Unsent)
 			}
-			fmt.Fprintln(w, operate.Reword(w, r.Command))
+			fmt.Fprintln(w, r.Command)
 		}
 	}
 }
@@ -265,7 +265,7 @@ func (c *recoverCall) printVanished(w io.Writer) {
 	}
 	if v.KeysReused > 0 {
 		say(w, "New events have taken the keys of %s, with other payloads. Where the aggregate is the same too, a transactional handler reports a clash, "+
-			"unless a process of 0.7 has handled either event. With -o json, keyReusedBy names them.", quantity.Grouped(v.KeysReused, "lost message"))
+			"unless the inbox note of either event lacks the hash of its payload. With -o json, keyReusedBy names them.", quantity.Grouped(v.KeysReused, "lost message"))
 	}
 	if len(v.MayDropNew) > 0 {
 		say(w, "These get the new events too, and lose them if they drop repeats by their key: %s.", listOf(v.MayDropNew))

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -49,7 +50,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 		terminal := !asJSON && operate.Width(out) > 0
 		view := &serviceView{facts: facts}
 		if terminal {
-			view.readProcesses(ctx, m, list)
+			view.readProcesses(ctx, m)
 			view.rows = countRows(ctx, s, m, view.runs)
 		}
 		all, current := []subscriptionWithHealth{}, []client.Subscription{}
@@ -187,7 +188,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 			}
 		}
 		view := &serviceView{facts: readHealth(ctx, s, cmd, m, related)}
-		view.readProcesses(ctx, m, related)
+		view.readProcesses(ctx, m)
 		asJSON := s.Admin.Output == "json"
 		terminal := !asJSON && operate.Width(out) > 0
 		if terminal {
@@ -230,7 +231,7 @@ func printSubscription(t *operate.Table, w io.Writer, sub mesh.SubscriptionState
 	t.Field("state", stateOf(sub))
 	t.Field("health", operate.Health(health))
 	showPosition(t, sub)
-	for _, line := range operate.Conditions(w, health) {
+	for _, line := range operate.Conditions(health) {
 		t.Field("condition", line)
 	}
 }
@@ -301,7 +302,7 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 					if sub.Durable != nil {
 						backlog = sub.Durable.Backlog()
 					}
-					question := fmt.Sprintf("Remove subscriber %s, which has %d waiting messages?", args[0], backlog)
+					question := fmt.Sprintf("Remove subscriber %s, which has %s?", args[0], quantity.Of(backlog, "waiting message"))
 					if err := confirm(cmd, question); err != nil {
 						return err
 					}
@@ -316,7 +317,7 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 				}
 				forgotten := ""
 				if o.Forget {
-					forgotten = fmt.Sprintf(", and with it %d failure records and %d dead letters", done.Records, done.DeadLetters)
+					forgotten = fmt.Sprintf(", and with it %s and %s", quantity.Of(done.Records, "failure record"), quantity.Of(done.DeadLetters, "dead letter"))
 				}
 				lines := []string{fmt.Sprintf("%s %s was removed%s", subscriberNoun(cmd), args[0], forgotten)}
 				if sub.Kind == mesh.KindOwner {
@@ -367,9 +368,10 @@ Unless it is a tap, prefer jetmesh subs move: it works while processes run, and 
 					if err != nil {
 						return err
 					}
-					inbox = fmt.Sprintf("; %d inbox notes moved with it", n)
+					inbox = "; " + quantity.Of(n, "inbox note") + " moved with it"
 				}
-				return operate.Say(cmd.OutOrStdout(), "%s %s is now %s%s", subscriberNoun(cmd), args[0], args[1], inbox)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s is now %s%s\n", subscriberNoun(cmd), args[0], args[1], inbox)
+				return err
 			})
 		}}
 	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes run it; events in progress run again")
@@ -402,7 +404,8 @@ To pass a subscriber to other handlers, use jetmesh subs move: it repeats and sk
 				if err != nil {
 					return err
 				}
-				return operate.Say(cmd.OutOrStdout(), "subscription %s takes %s; %d handled messages will run again", args[0], strings.Join(consumers, ", "), again)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s takes %s; %s will run again\n", args[0], strings.Join(consumers, ", "), quantity.Of(again, "handled message"))
+				return err
 			})
 		}}
 	cmd.Flags().StringSliceVar(&consumers, "subscribers", nil, "all subscribers that it takes from now on, comma-separated")

@@ -53,10 +53,10 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 					waiting += t.ToSkip
 					table.Row(t.Type, fmt.Sprint(t.Events), fmt.Sprint(t.ToSkip), t.LastWritten)
 				}
-				question := fmt.Sprintf("Skip %d events of subscriber %s?", waiting, u.Consumer)
+				question := fmt.Sprintf("Skip %s of subscriber %s?", quantity.Of(waiting, "event"), u.Consumer)
 				err = table.Flush()
 				if len(subscribed) > 0 {
-					question = fmt.Sprintf("Unsubscribe %s in all outboxes, and skip %d events?", u.Consumer, waiting)
+					question = fmt.Sprintf("Unsubscribe %s in all outboxes, and skip %s?", u.Consumer, quantity.Of(waiting, "event"))
 					err = cmp.Or(err, printLines(cmd.OutOrStdout(), u.Consumer+" subscribes to "+strings.Join(subscribed, ", ")))
 				}
 				if err != nil || dry || waiting == 0 && len(subscribed) == 0 {
@@ -72,8 +72,8 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 					done, err = op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
 					return err
 				})
-				_ = operate.Say(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled",
-					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s skipped, %d of them only in Postgres; %s cancelled\n",
+					quantity.Of(done.Published+done.Unpublished, "event"), done.Unpublished, quantity.Of(done.Cancelled, "scheduled event"))
 				if done.Unsubscribed > 0 {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s is unsubscribed from %s\n", u.Consumer, quantity.Grouped(int(done.Unsubscribed), "type"))
 				}

@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -67,9 +68,9 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s owns %s already: nothing to do\n", mv.To, consumers)
 				default:
 					out := cmd.OutOrStdout()
-					err = operate.Say(out, "%s now owns %s: %d inbox notes copied, %d %s to be delivered again\n"+
-						"next: deploy the code that handles %[2]s in subscription %[1]s: set Subscription.Name, and rename no %[6]s",
-						mv.To, consumers, done.Notes, done.Unsettled, operate.Word(out, "events", "unsettled events"), operate.Word(out, "subscriber", "consumer"))
+					_, err = fmt.Fprintf(out, "%s now owns %s: %s copied, %s to be delivered again\n"+
+						"next: deploy the code that handles %[2]s in subscription %[1]s: set Subscription.Name, and rename no %[5]s\n",
+						mv.To, consumers, quantity.Of(done.Notes, "inbox note"), quantity.Of(done.Unsettled, operate.Word(out, "event", "unsettled event")), operate.Word(out, "subscriber", "consumer"))
 				}
 				return err
 			})
@@ -93,8 +94,8 @@ func newSubsSet(s *settings.Settings) *cobra.Command {
 		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscriber while it runs.
 
-Its processes finish their handlers and continue with the new setting. Processes with jetmesh 0.1
-must be stopped first. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
+Its processes finish their handlers and continue with the new setting.
+To turn order on, run the command and then deploy Ordered. To turn it off, deploy
 without Ordered and then run the command. The same applies to HoldOnFailure, with which an exhausted
 event holds the later events of its aggregate until it is replayed with success or skipped.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

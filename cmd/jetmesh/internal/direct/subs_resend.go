@@ -14,6 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -127,10 +128,10 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 }
 
 func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.RefillOptions) {
-	_ = operate.Say(w, "%d events sent to %s, %d were already there, %d no longer have a payload", done.Published, name, done.Duplicate, done.Missing)
+	fmt.Fprintf(w, "%s sent to %s, %d were already there, %d no longer have a payload\n", quantity.Of(done.Published, "event"), name, done.Duplicate, done.Missing)
 	switch {
 	case done.Forgotten > 0:
-		_ = operate.Say(w, "%d inbox notes deleted", done.Forgotten)
+		fmt.Fprintln(w, quantity.Of(done.Forgotten, "inbox note"), "deleted")
 	case opts.ForgetNotes && done.Published > 0:
 		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it with --inbox-url")
 	case done.Noted == 0 && done.Published > 0: // the handler's inbox may be in another database
@@ -140,16 +141,19 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 
 func printRefillWarnings(w io.Writer, name, consumer string, done outbox.Refilled) {
 	if done.Purged > 0 {
-		_ = operate.Say(w, "warning: %d published events were not sent, because their copies are past --retention;\n"+
+		fmt.Fprintf(w, "warning: %s past --retention;\n"+
 			"  `jetmesh topics rebuild %s --from TIME` delivers them from the log. It repeats all later events too,\n"+
-			"  in spite of their inbox notes, so first undo the effects of those", done.Purged, consumer)
+			"  in spite of their inbox notes, so first undo the effects of those\n",
+			quantity.Phrase(done.Purged, "published event was not sent, because its copy is", "published events were not sent, because their copies are"), consumer)
 	}
 	if done.Noted > 0 {
-		_ = operate.Say(w, "warning: %d events have an inbox note, so their handler does not run again;\n  add --forget-notes to run it", done.Noted)
+		fmt.Fprintf(w, "warning: %s handler does not run again;\n  add --forget-notes to run it\n",
+			quantity.Phrase(done.Noted, "event has an inbox note, so its", "events have an inbox note, so their"))
 	}
 	if done.Recorded > 0 {
-		_ = operate.Say(w, "warning: %d events have a failure record with their result, so their handler does not run again;\n"+
-			"  replay the exhausted ones with `jetmesh dead replay`", done.Recorded)
+		fmt.Fprintf(w, "warning: %s handler does not run again;\n"+
+			"  replay the exhausted ones with `jetmesh dead replay`\n",
+			quantity.Phrase(done.Recorded, "event has a failure record with its result, so its", "events have a failure record with their result, so their"))
 	}
 	if done.OutOfOrder {
 		fmt.Fprintf(w, "warning: %s is ordered, but gets these events after newer ones;\n  its handler can tell older from newer by Delivery.Sequence, or Position for a published event\n", name)

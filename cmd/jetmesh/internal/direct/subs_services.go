@@ -36,17 +36,13 @@ type serviceView struct {
 	estimated      bool               // a described owner has the counts of NATS
 }
 
-func (v *serviceView) readProcesses(ctx context.Context, m *mesh.Mesh, subs []mesh.SubscriptionState) {
+func (v *serviceView) readProcesses(ctx context.Context, m *mesh.Mesh) {
 	processes, err := upkeep.Processes(ctx, m)
 	if err != nil {
 		return // readHealth has warned of it
 	}
-	serviceOf := map[string]string{}
-	for i := range subs {
-		serviceOf[subs[i].Name] = v.facts.ServiceOf(&subs[i])
-	}
 	v.processes = processes
-	v.byService = subview.ProcessesByService(processes, serviceOf, v.facts.Now)
+	v.byService = subview.ServiceProcesses(processes, v.facts.Now)
 	v.bySubscription = subview.ProcessesBySubscription(processes)
 	v.runs = roster.Runs(processes, v.facts.Now)
 }

@@ -65,7 +65,7 @@ func (c *topicChange) print(cmd *cobra.Command, result any, lines ...string) err
 // printLines writes lines, wrapped if w is a terminal.
 func printLines(w io.Writer, lines ...string) error {
 	for _, line := range lines {
-		if _, err := fmt.Fprintln(w, operate.Wrap(operate.Reword(w, line), 2, operate.Width(w))); err != nil {
+		if _, err := fmt.Fprintln(w, operate.Wrap(line, 2, operate.Width(w))); err != nil {
 			return err
 		}
 	}

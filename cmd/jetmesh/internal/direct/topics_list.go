@@ -14,6 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
@@ -100,7 +101,8 @@ func printTopics(w io.Writer, list topics.Listing, health subhealth.Subscribers)
 				fmt.Sprintf("Its last report is from %s. Run `jetmesh doctor` with its database.", operate.Time(o.ReportedAt))))
 		}
 		if o.OmittedTypes > 0 {
-			err = cmp.Or(err, printLines(w, "", fmt.Sprintf("Outbox %s has %d more types, which do not fit into its report.", operate.Printable(o.Name), o.OmittedTypes)))
+			err = cmp.Or(err, printLines(w, "", fmt.Sprintf("Outbox %s has %s not fit into its report.", operate.Printable(o.Name),
+				quantity.Phrase(o.OmittedTypes, "more type, which does", "more types, which do"))))
 		}
 	}
 	return err

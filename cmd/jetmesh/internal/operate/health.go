@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"io"
 	"slices"
 	"strings"
 
@@ -10,7 +9,7 @@ import (
 	"jetmesh/internal/text/quantity"
 )
 
-// Health returns the cell for a verdict. A pipe gets one word. h is nil if the admin server is from before 0.4.
+// Health returns the cell for a verdict. A pipe gets one word. h may be nil.
 func Health(h *client.SubscriptionHealth) DualText {
 	if h == nil {
 		return DualText{}
@@ -70,13 +69,13 @@ func Failing(exhausted, retrying int) DualText {
 	return DualText{}
 }
 
-// Conditions returns a line for each condition of a verdict, with its remedy, worded for w. h may be nil.
-func Conditions(w io.Writer, h *client.SubscriptionHealth) (lines []string) {
+// Conditions returns a line for each condition of a verdict, with its remedy. h may be nil.
+func Conditions(h *client.SubscriptionHealth) (lines []string) {
 	if h == nil || h.Conditions == nil {
 		return nil
 	}
 	for _, c := range *h.Conditions {
-		lines = append(lines, Reword(w, "it "+c.Evidence+" -> "+c.Remedy))
+		lines = append(lines, "it "+c.Evidence+" -> "+c.Remedy)
 	}
 	return lines
 }

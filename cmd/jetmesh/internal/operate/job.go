@@ -84,8 +84,8 @@ func (r JobReport) Outcome() string {
 	return string(r.State)
 }
 
-// FailedAgain returns how many records failed after the job replayed them. Admin servers before 0.3 count only the records
-// that are still failing.
+// FailedAgain returns how many records failed after the job replayed them. The two counts come from different views,
+// so the total may lag behind.
 func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.FailedAgain) }
 
 // Counts formats the job's results, such as "300 replayed, 0 refused, 20 failed again".

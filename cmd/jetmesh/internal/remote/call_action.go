@@ -234,5 +234,5 @@ func (c *adminCall) printError(e *operate.Error) {
 		PrintProblem(c.errs, e)
 		return
 	}
-	_ = operate.Say(c.errs, "jetmesh: %v", e)
+	fmt.Fprintf(c.errs, "jetmesh: %v\n", e)
 }

@@ -27,7 +27,7 @@ const maxDirectReplays = 100
 // A verb holds the word forms of a bulk action, for messages.
 type verb struct {
 	infinitive, participle, noun string
-	piped                        *verb // the released words, if a pipe still gets those
+	piped                        *verb // the API's words, if a pipe gets those
 }
 
 var (
@@ -195,7 +195,7 @@ func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[clie
 	if c.json {
 		return c.printWithWarning(preview.Body)
 	}
-	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", quantity.Grouped(preview.Value.Count, k.noun), v.participle, quantity.Number(refusedCount(preview.Value)))
+	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", quantity.Grouped(preview.Value.Count, k.noun), v.participle, quantity.Number(preview.Value.RefusedCount))
 	printOvertaken(c.out, k, preview.Value.Overtaken, overtakenFlagHint)
 	return c.printPreviewRefusals(&preview.Value)
 }
@@ -206,9 +206,6 @@ func (c *adminCall) printPreviewRefusals(p *client.BatchPreview) error {
 	}
 	return c.printRefused(p.Refused)
 }
-
-// refusedCount returns how many records would be refused. Admin servers of release 0.1 send only the list, without a count.
-func refusedCount(p client.BatchPreview) int { return max(p.RefusedCount, len(p.Refused)) }
 
 // reportEmptyBatch handles a preview with no eligible records. It returns an error if records matched but all would be
 // refused.
@@ -221,7 +218,7 @@ func (c *adminCall) reportEmptyBatch(k resource, v verb, preview operate.Answer[
 	default:
 		err = c.printRefused(preview.Value.Refused)
 	}
-	return cmp.Or(err, allRefused(k, v, refusedCount(preview.Value)))
+	return cmp.Or(err, allRefused(k, v, preview.Value.RefusedCount))
 }
 
 // reportNothingFound is reportEmptyBatch without a request.
@@ -251,7 +248,7 @@ func (c *adminCall) printRefused(refused []client.Refusal) error {
 
 func batchQuestion(k resource, v verb, preview client.BatchPreview) string {
 	text := strings.ToUpper(v.infinitive[:1]) + v.infinitive[1:] + " " + quantity.Grouped(preview.Count, k.noun)
-	if n := refusedCount(preview); n > 0 {
+	if n := preview.RefusedCount; n > 0 {
 		text += fmt.Sprintf(" (%s more will be refused)", quantity.Number(n))
 	}
 	return text + "?"

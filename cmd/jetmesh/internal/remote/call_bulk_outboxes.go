@@ -62,7 +62,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			p.missing.replace(&p.Preview.WithoutCopy, &p.Preview.Warning)
 			c.printNotes(p.Outbox+": ", p.Preview.Notes)
 			sum.Count += preview.Value.Count
-			sum.RefusedCount += refusedCount(preview.Value)
+			sum.RefusedCount += preview.Value.RefusedCount
 			sum.Overtaken += preview.Value.Overtaken
 			sum.Planned += preview.Value.Planned
 			if warning := preview.Value.Warning; warning != "" {
@@ -87,7 +87,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 	}
 	inEach(func(ctx context.Context, p *outboxPart) error {
 		if p.Preview.Count == 0 {
-			return cmp.Or(b.startIfEmpty(ctx, p.Preview), allRefused(k, v, refusedCount(*p.Preview)))
+			return cmp.Or(b.startIfEmpty(ctx, p.Preview), allRefused(k, v, p.Preview.RefusedCount))
 		}
 		previewID := p.Preview.Preview
 		if keyGiven {
@@ -158,7 +158,7 @@ func (c *adminCall) printPart(k resource, v verb, p *outboxPart) error {
 		say(p.Error)
 		return nil
 	}
-	say(fmt.Sprintf("%s to %s, %s refused", quantity.Grouped(p.Preview.Count, k.noun), v.infinitive, quantity.Number(refusedCount(*p.Preview))))
+	say(fmt.Sprintf("%s to %s, %s refused", quantity.Grouped(p.Preview.Count, k.noun), v.infinitive, quantity.Number(p.Preview.RefusedCount)))
 	printOvertaken(c.out, k, p.Preview.Overtaken, overtakenFlagHint)
 	return c.printPreviewRefusals(p.Preview)
 }
@@ -169,7 +169,7 @@ func (p *outboxPart) refusedAll() int {
 	case p.Job != nil && p.Job.State == client.JobStateSucceeded && p.Job.Replayed == 0:
 		return p.Job.RefusedCount
 	case p.Job == nil && p.Preview != nil && p.Preview.Count == 0:
-		return refusedCount(*p.Preview)
+		return p.Preview.RefusedCount
 	}
 	return 0
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"jetmesh/admin/client"
@@ -71,12 +70,6 @@ func findRecurringEvent(ctx context.Context, c *client.Client, name string, othe
 func isNotFound(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Code == client.CodeNotFound
-}
-
-// isInvalid reports whether the server has refused a parameter, as it does with one that it does not know.
-func isInvalid(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && e.Status == http.StatusUnprocessableEntity
 }
 
 // unsearched replaces the error for a missing record if an outbox did not answer. A script must not conclude that the

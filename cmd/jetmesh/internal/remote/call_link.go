@@ -66,7 +66,7 @@ func (c *adminCall) printConsoleLink(r *requestRecorder) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, consoleLookupTimeout)
 	defer cancel()
-	me, err := c.GetMe(client.WithOutbox(ctx, "")) // fails on servers of release 0.1, which lack this operation
+	me, err := c.GetMe(client.WithOutbox(ctx, ""))
 	if err != nil || me.ConsoleUrl == "" {
 		return
 	}

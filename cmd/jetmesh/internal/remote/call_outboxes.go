@@ -14,8 +14,7 @@ import (
 // outboxFlag returns the value of --outbox.
 func (c *adminCall) outboxFlag() string { return c.cmd.Flag("outbox").Value.String() }
 
-// otherOutboxes returns the outboxes that a command would leave out, unless the user has chosen with --outbox. An
-// admin server before 0.3 lists none.
+// otherOutboxes returns the outboxes that a command would leave out, unless the user has chosen with --outbox.
 func (c *adminCall) otherOutboxes() []client.OutboxInfo {
 	if c.outboxFlag() != "" {
 		return nil

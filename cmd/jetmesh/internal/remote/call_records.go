@@ -49,7 +49,7 @@ func (f *recordFilter) register(cmd *cobra.Command, kind string, states []string
 
 // isSet reports whether any filter flag was given.
 func (f *recordFilter) isSet() bool {
-	return cmp.Or(f.status, f.consumer, f.recordType, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || f.hasPeriod()
+	return cmp.Or(f.status, f.consumer, f.recordType, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
 }
 
 // An action is an API operation on one record.
@@ -69,7 +69,7 @@ func (c *adminCall) describeRecord(record any) string {
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
 		}
-		return describeStatus(c.table().Text(eventStateCell(r.State, r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+		return describeStatus(c.table().Text(eventStateCell(r.State, r.Status)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	case client.CommandDetail:
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)

@@ -42,9 +42,6 @@ func completeNames(s *settings.Settings, cmd *cobra.Command) {
 		if c.Flags().Lookup("subscriber") != nil {
 			completeWith(c, "subscriber", completeConsumers(s))
 		}
-		if c.Flags().Lookup("consumer") != nil {
-			completeWith(c, "consumer", completeConsumers(s))
-		}
 	}
 }
 

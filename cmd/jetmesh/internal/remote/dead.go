@@ -20,7 +20,7 @@ type deadFilter struct {
 	errorFilter
 	subscriber, eventType string
 
-	subscription, consumer string // the API's two parts of a subscriber, which had a flag each
+	subscription, consumer string // the API's two parts of a subscriber; a hidden flag selects by each
 	latest                 bool   // leave out an event's earlier dead letters
 }
 
@@ -47,7 +47,7 @@ func (f *deadFilter) isSet() bool {
 // has left dead letters. Otherwise it is the consumer of that name at its owner.
 func (f *deadFilter) resolve(c *adminCall) (err error) {
 	if f.subscriber != "" && f.subscription != "" {
-		return settings.NewUsageError(errors.New("--subscription is the former name of --subscriber: give only one"))
+		return settings.NewUsageError(errors.New("--subscriber and --subscription both name the subscription: give only one"))
 	}
 	f.subscription, err = c.endpoints.Subscription(cmp.Or(f.subscriber, f.subscription))
 	if err != nil || f.subscription != f.subscriber || f.subscriber == "" || f.consumer != "" {
@@ -124,12 +124,7 @@ A pipe, -o json and --export have all of them.`}
 			plural: "dead letters",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
-				page, err := c.ListDeadLetters(ctx, q)
-				if q.Latest && isInvalid(err) { // the admin server may be from before 0.6
-					q.Latest = false
-					return c.ListDeadLetters(ctx, q)
-				}
-				return page, err
+				return c.ListDeadLetters(ctx, q)
 			},
 			header: []string{"SEQ", "SUBSCRIPTION", "DIED", "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT", "OUTBOX"},
 			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", "DIED"},
@@ -160,7 +155,7 @@ func newDeadReplay(s *settings.Settings) *cobra.Command {
 			})
 		}}
 	resolve := func(c *adminCall) error {
-		f.latest = f.isSet() && c.terminal() && c.knowsStates() // as `dead ls` counts there; the job would refuse the others
+		f.latest = f.isSet() && c.terminal() // as `dead ls` counts there; the job would refuse the others
 		return f.resolve(c)
 	}
 	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, resolve: resolve, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {

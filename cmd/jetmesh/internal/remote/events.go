@@ -45,22 +45,17 @@ They and --aggregate-type may be repeated.
 A terminal also says why events wait, and its list covers all outboxes. A pipe and -o json need
 --outbox '*' for all outboxes. --export covers one outbox: name it with --outbox.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		if err := f.resolve(c); err != nil {
-			return err
-		}
-		if err := c.checkPayloadText(text); err != nil {
+		if err := f.resolve(); err != nil {
 			return err
 		}
 		// An ordered subscriber's postponed events may be waiting. Scripts rely on getting only retrying ones.
 		if f.status == eventstate.Postponed && c.terminal() && !file.isSet() {
 			f.byStatus = statusFilter{states: []string{eventstate.Waiting, eventstate.Running, eventstate.Retrying}}
 		}
-		if len(f.byStatus.states) == 0 { // a script that polls with --since would miss late copies
-			f.knowsWritten = func() bool { return c.terminal() && c.allKnowStates() }
-		}
+		f.byCopyTime = len(f.byStatus.states) == 0 && !c.terminal() // a script that polls with --since would miss late copies
 		q := f.query()
 		q.PayloadText = string(text)
-		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
+		if sort != "created" { // the default stays out of the console's link
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
 		if c.json { // the answer carries the warning
@@ -94,7 +89,7 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 }
 
 func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p paging) error {
-	if f.status == eventstate.Retrying && c.terminal() && c.allKnowStates() { // for scripts, the word includes a retry that is running
+	if f.status == eventstate.Retrying && c.terminal() { // for scripts, the word includes a retry that is running
 		q.State = client.EventStates{client.EventRetrying}
 	}
 	var notes progressNotes
@@ -115,7 +110,7 @@ func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p pagi
 			if c.terminal() {
 				e.CreatedAt = cmp.Or(e.WrittenAt, e.CreatedAt)
 			}
-			return []any{e.Id, eventStateCell(e.State, e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer,
+			return []any{e.Id, eventStateCell(e.State, e.Status), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer,
 				attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage), whyCell(&e)}
 		},
 		below: notes.print,

@@ -24,10 +24,9 @@ type eventFilter struct {
 	exhaustedFlag  *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
 	postponed      bool
 	postponedFlag  *pflag.Flag
-	consumerFlag   *pflag.Flag // the former name of --subscriber; a flag of its own, since it chooses the clock
 	tenant         string
 	byStatus       statusFilter // set by resolve
-	knowsWritten   func() bool  // set by resolve; whether the outbox that is asked now filters by the time of the write
+	byCopyTime     bool         // --since and --until compare with the time of a subscriber's copy
 	failedSince    operate.TimeFlag
 }
 
@@ -38,8 +37,6 @@ func (f *eventFilter) register(cmd *cobra.Command, states []string) {
 	for _, name := range []string{"status", "subscriber", "type"} {
 		new(repeatedFlag).wrap(flags.Lookup(name))
 	}
-	f.consumerFlag = flags.VarPF(flags.Lookup("subscriber").Value, "consumer", "", "")
-	f.consumerFlag.Hidden = true
 	f.aggregateTypes.wrap(flags.Lookup("aggregate-type"))
 	code := "error-code"
 	if flags.Lookup(code) != nil { // `events fail` uses --error-code for the failure that it records
@@ -52,7 +49,7 @@ func (f *eventFilter) register(cmd *cobra.Command, states []string) {
 	flags.BoolVar(&f.postponed, "postponed", false, "only events that their handler has postponed; with =false, only those that have failed")
 	f.postponedFlag = flags.Lookup("postponed")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
-	settings.CommandLineOnly(cmd, code, "consumer", "exhausted", "postponed", "failed-since")
+	settings.CommandLineOnly(cmd, code, "exhausted", "postponed", "failed-since")
 }
 
 // isSet reports whether any filter flag was given.

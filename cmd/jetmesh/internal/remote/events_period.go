@@ -14,17 +14,10 @@ import (
 type period struct{ createdFrom, createdTo, writtenFrom, writtenTo time.Time }
 
 func (f *eventFilter) period() period {
-	if f.hasPeriod() && !f.hasFormerWords() && f.knowsWritten() {
+	if !f.byCopyTime {
 		return period{writtenFrom: f.since.Time, writtenTo: f.until.Time}
 	}
 	return period{createdFrom: f.since.Time, createdTo: f.until.Time}
-}
-
-func (f *recordFilter) hasPeriod() bool { return !f.since.Time.IsZero() || !f.until.Time.IsZero() }
-
-// hasFormerWords reports whether the filter is spelt as for release 0.5, which knew only the time of the copy.
-func (f *eventFilter) hasFormerWords() bool {
-	return f.consumerFlag.Changed && len(f.byStatus.states) == 0
 }
 
 // disputedPeriods select the copies that only one clock puts within --since and --until. No copy precedes its publication.
@@ -47,9 +40,6 @@ const (
 
 // warnOfOtherClock names an event that q would select differently by the other clock, if it finds one.
 func (f *eventFilter) warnOfOtherClock(c *adminCall, q client.ListEventsParams, pages int) {
-	if f.hasFormerWords() {
-		return
-	}
 	used, other := "publication", "the subscriber's copy"
 	if q.WrittenFrom.IsZero() && q.WrittenTo.IsZero() {
 		used, other = other, used

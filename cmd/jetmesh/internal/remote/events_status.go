@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -61,7 +60,7 @@ func statusWords(flag string) []string {
 	return distinct(words)
 }
 
-// filterByStatus uses only parameters that every admin server knows. ok is false if those cannot select the words.
+// filterByStatus selects the words by the API's statuses. ok is false if those cannot select the words.
 func filterByStatus(words []string) (f statusFilter, ok bool) {
 	retrying, exhausted := slices.Contains(words, eventstate.Retrying), slices.Contains(words, eventstate.Exhausted)
 	if retrying != exhausted {
@@ -126,19 +125,12 @@ func waitingLeftOut(words []string) string {
 }
 
 // resolve translates --status for the admin server. Call it before the filter is used.
-func (f *eventFilter) resolve(c *adminCall) (err error) {
-	f.knowsWritten = c.knowsStates
-	if err := c.checkTenant(f.tenant); err != nil {
-		return err
-	}
+func (f *eventFilter) resolve() (err error) {
 	if err := checkStatus(f.status, f.states); err != nil {
 		return settings.NewUsageError(err)
 	}
 	if f.status == eventstate.Postponed && f.postponedFlag.Changed && !f.postponed {
 		return settings.NewUsageError(errors.New("--status postponed contradicts --postponed=false"))
-	}
-	if err := c.checkPostponed(f.isPostponed()); err != nil {
-		return err
 	}
 	words := statusWords(f.status)
 	var ok bool
@@ -148,63 +140,6 @@ func (f *eventFilter) resolve(c *adminCall) (err error) {
 	}
 	if f.byStatus, err = filterByState(words); err != nil {
 		return settings.NewUsageError(err)
-	}
-	if c.knowsStates() {
-		return nil
-	}
-	if f.hasPeriod() {
-		c.printHint("This admin server is older than 0.6: for a published event, --since and --until compare with the time of its copy.")
-	}
-	if i := slices.Index(words, eventstate.Waiting); i >= 0 { // lists call both statuses waiting there
-		words = slices.Replace(words, i, i+1, eventstate.Statuses(eventstate.Waiting)...)
-	}
-	f.byStatus, ok = filterByStatus(words)
-	if !ok {
-		return settings.NewUsageError(fmt.Errorf("--status %s needs an admin server of 0.6 or newer: upgrade it, or use waiting, failing, skipped and handled", f.status))
-	}
-	return nil
-}
-
-// knowsStates reports whether the admin server has the filters of 0.6, such as state and tenant. In doubt it says yes,
-// and leaves the error to the command's own request.
-func (c *adminCall) knowsStates() bool {
-	_, err := c.ListEvents(withoutLink(c.ctx), client.ListEventsParams{State: client.EventStates{client.EventRunning}, Limit: 1})
-	if hasStatus(err, http.StatusForbidden) { // an older server lacks this path, whatever the token may do
-		_, err = c.CountEvents(withoutLink(c.ctx), client.CountEventsParams{})
-		return !hasStatus(err, http.StatusNotFound)
-	}
-	return !isInvalid(err)
-}
-
-// allKnowStates is knowsStates for the outboxes that a terminal's list covers. It cannot tell an older server from one that
-// fails, so use it only to choose between two filters that both work.
-func (c *adminCall) allKnowStates() bool {
-	if c.outboxFlag() != client.AllOutboxes && len(c.otherOutboxes()) == 0 {
-		return c.knowsStates()
-	}
-	everywhere := client.WithOutbox(withoutLink(c.ctx), client.AllOutboxes)
-	page, err := c.ListEvents(everywhere, client.ListEventsParams{State: client.EventStates{client.EventRunning}, Limit: 1})
-	return err == nil && !slices.ContainsFunc(page.Asked, func(a client.OutboxAnswer) bool { return a.Reason == client.OutboxFailed })
-}
-
-func hasStatus(err error, status int) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && e.Status == status
-}
-
-func (c *adminCall) checkTenant(tenant string) error {
-	if tenant != "" && !c.knowsStates() {
-		return settings.NewUsageError(errors.New("--tenant needs an admin server of 0.6 or newer: upgrade it"))
-	}
-	return nil
-}
-
-func (c *adminCall) checkPostponed(planned *bool) error {
-	if planned == nil {
-		return nil
-	}
-	if _, err := c.ListEvents(withoutLink(c.ctx), client.ListEventsParams{Planned: planned, Limit: 1}); isInvalid(err) {
-		return settings.NewUsageError(errors.New("only an admin server of 0.7 or newer can tell postponed events from failures: upgrade it"))
 	}
 	return nil
 }
@@ -256,7 +191,7 @@ func (f *eventFilter) hintAtUnskipped(c *adminCall) {
 	c.suggestStatus("Without --status, this leaves out", f.count(c, "pending", "dispatching"), []string{eventstate.Waiting})
 }
 
-// selectsWaiting reports whether the request has the state waiting. The older statuses do not count.
+// selectsWaiting reports whether the request has the state waiting. The API's statuses do not count.
 func (f *eventFilter) selectsWaiting() bool {
 	return slices.Contains(f.byStatus.states, eventstate.Waiting) && f.isPostponed() == nil
 }
@@ -297,10 +232,8 @@ func (c *adminCall) suggestStatus(lead string, leftOut client.EventCounts, words
 // commandWithStatus returns the command line with another --status. It has no token, and a bulk action asks again.
 func (c *adminCall) commandWithStatus(status string) string {
 	line := c.cmd.CommandPath() + " --status " + status
-	flags := c.cmd.Flags()
-	flags.VisitAll(func(f *pflag.Flag) {
-		given := f.Changed || f.Name == "subscriber" && flags.Changed("consumer") // the two share their values
-		if !given || slices.Contains([]string{"status", "consumer", "token", "yes", "idempotency-key", "cursor"}, f.Name) {
+	c.cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Changed || slices.Contains([]string{"status", "token", "yes", "idempotency-key", "cursor"}, f.Name) {
 			return
 		}
 		values := []string{f.Value.String()}

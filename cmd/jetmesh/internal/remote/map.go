@@ -57,12 +57,7 @@ and handler. NAME is a service, event type or subscriber.`,
 // getMap groups a terminal's map by the services that run the subscriptions.
 func (c *adminCall) getMap(ctx context.Context, p client.GetMapParams) (client.MeshMap, error) {
 	p.ByService = c.terminal()
-	m, err := c.GetMap(ctx, p)
-	if p.ByService && isInvalid(err) { // the admin server may be from before 0.6
-		p.ByService = false
-		return c.GetMap(ctx, p)
-	}
-	return m, err
+	return c.GetMap(ctx, p)
 }
 
 func showServices(t *operate.Table, m *client.MeshMap) {
@@ -170,7 +165,7 @@ var unhandledNotes = map[client.MapUnhandledReason]string{
 
 var stateNotes = map[client.MapHandlerState]string{client.MapPaused: "paused", client.MapStopped: "no process", client.MapMissing: "no handler"}
 
-// handlerNote tells a terminal the subscription's health. A pipe keeps the released notes.
+// handlerNote tells a terminal the subscription's health. A pipe gets only the notes that scripts read.
 func handlerNote(h *client.MapHandler) operate.DualText {
 	var notes []string
 	if h.Idle {

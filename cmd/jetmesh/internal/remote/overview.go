@@ -42,7 +42,7 @@ and otherwise names the rest in otherOutboxes.`}
 		if c.json {
 			return c.printJSON(answer.Body)
 		}
-		for line := range strings.Lines(operate.Reword(c.out, overviewText(&answer.Value, *all, c.terminal()))) {
+		for line := range strings.Lines(overviewText(&answer.Value, *all, c.terminal())) {
 			err = cmp.Or(err, printOverviewLine(c.out, strings.TrimSuffix(line, "\n")))
 		}
 		return err
@@ -144,11 +144,7 @@ func overviewStates(o *client.Overview) (text string) {
 			text += title + ": " + statesText(n) + ".\n"
 		}
 	}
-	states := o.States
-	if o.Counts != nil && o.TapStates == nil { // the admin server is from before 0.6
-		states = statesOf(states, &o.Counts.All)
-	}
-	line("Events", states)
+	line("Events", o.States)
 	line("At taps and webhook endpoints", o.TapStates)
 	return text
 }
@@ -162,22 +158,16 @@ var listCommandByKind = map[string]string{
 // cannot hide another kind.
 func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 	total, urgent := map[string]int{}, map[string]int{}
-	count := func(causes []client.Cause, n int) {
-		for _, c := range causes {
-			total[string(c.Kind)] += n
-			if c.NeedsPerson {
-				urgent[string(c.Kind)] += n
-			}
-		}
-	}
 	for _, t := range o.CauseTotals {
 		total[t.Kind] = t.NeedsPerson + t.Ongoing
 		urgent[t.Kind] = t.NeedsPerson
 	}
-	if len(o.CauseTotals) == 0 { // servers before 0.3 send no totals
-		count(o.Causes, 1)
+	for _, c := range shown {
+		total[string(c.Kind)]--
+		if c.NeedsPerson {
+			urgent[string(c.Kind)]--
+		}
 	}
-	count(shown, -1)
 	for _, kind := range slices.Sorted(maps.Keys(total)) {
 		if total[kind] <= 0 {
 			continue

@@ -2,7 +2,6 @@ package remote
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -19,13 +18,6 @@ func (t *searchText) registerForPayloads(cmd *cobra.Command) {
 	settings.CommandLineOnly(cmd, "payload-text")
 }
 
-func (c *adminCall) checkPayloadText(text searchText) error {
-	if text != "" && !c.knowsStates() {
-		return settings.NewUsageError(errors.New("--payload-text needs an admin server of 0.6 or newer: upgrade it"))
-	}
-	return nil
-}
-
 // maxPayloadHits bounds the aggregates that trace offers.
 const maxPayloadHits = 10
 
@@ -34,7 +26,7 @@ const maxPayloadHits = 10
 func (c *adminCall) offerPayloadHits(text string, missing *operate.Error) error {
 	ctx := withoutLink(c.ctx)
 	events, err := c.ListEvents(ctx, client.ListEventsParams{PayloadText: text})
-	if err != nil { // the admin server may be from before 0.6
+	if err != nil { // the token may not read payloads
 		return missing
 	}
 	published, _ := c.ListPublishedEvents(ctx, client.ListPublishedEventsParams{PayloadText: text}) // its user may have no access to the log

@@ -30,9 +30,6 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 	var text searchText
 	cmd := &cobra.Command{Use: "ls", Short: "List published events, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		if err := cmp.Or(c.checkTenant(f.Tenant), c.checkPayloadText(text)); err != nil {
-			return err
-		}
 		f.PayloadText = string(text)
 		return listing[client.PublishedEvent]{
 			plural: "published events",

@@ -93,7 +93,7 @@ every event again that is not handled or skipped.`}
 		return printOne(c, func(ctx context.Context) (client.RetiredOutbox, error) {
 			return c.RetireOutbox(ctx, args[0], flags.plainBody(), client.RetireOutboxParams{IdempotencyKey: flags.key})
 		}, func(t *operate.Table, a operate.Answer[client.RetiredOutbox]) {
-			t.Row(operate.Reword(c.out, fmt.Sprintf("outbox %s was retired: %d messages with outcomes purged", a.Value.Name, a.Value.Purged)))
+			t.Row(fmt.Sprintf("outbox %s was retired: %s with outcomes purged", a.Value.Name, quantity.Of(a.Value.Purged, "message")))
 		})
 	})
 }

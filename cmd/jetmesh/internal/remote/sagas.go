@@ -3,7 +3,9 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -47,12 +49,20 @@ func newSagas(s *settings.Settings) *cobra.Command {
 	return newGroup(s, "sagas", "Inspect sagas and flows, and repair the dead ones", append(commands, newFlowActions(s)...)...)
 }
 
-// replaySagaOrFlow takes an id for a saga's unless it can read a flow with that id.
+// replaySagaOrFlow takes an id for a saga's unless it can read a flow with that id. With a token that may only replay, it
+// tries both.
 func replaySagaOrFlow(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
-	if _, err := c.GetFlow(withoutLink(ctx), id); err == nil {
+	_, readErr := c.GetFlow(withoutLink(ctx), id)
+	if readErr == nil {
 		return retryFlow(ctx, c, id, a)
 	}
-	return recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody)(ctx, c, id, a)
+	saga, err := recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody)(ctx, c, id, a)
+	if e, ok := errors.AsType[*client.Error](readErr); ok && e.Status == http.StatusForbidden && isNotFound(err) {
+		second := *a
+		second.key += "/flow" // the server has stored its first answer under the key
+		return retryFlow(ctx, c, id, &second)
+	}
+	return saga, err
 }
 
 func newSagasList(s *settings.Settings) *cobra.Command {

@@ -91,7 +91,7 @@ func flowCondition(state, problem string, overdue bool) string {
 	return state
 }
 
-// hintAtFlows tells a person who lists sagas that there are flows too. A server before 0.3 has none.
+// hintAtFlows tells a person who lists sagas that there are flows too.
 func (c *adminCall) hintAtFlows() {
 	if c.json || !c.terminal() {
 		return
@@ -187,7 +187,6 @@ func newFlowActions(s *settings.Settings) []*cobra.Command {
 	decision := func(a *actionFlags) client.FlowDecision { return client.FlowDecision{Reason: a.reason} }
 	var commands []*cobra.Command
 	for _, a := range []action{
-		{name: "retry", short: "Replay flows", do: retryFlow},
 		{name: "undo", short: "Undo the steps of an unfinished flow", do: recordAction((*client.Client).UndoFlow, decision)},
 		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision),
 			warn: warnOfWaitingUndo},
@@ -197,15 +196,13 @@ func newFlowActions(s *settings.Settings) []*cobra.Command {
 		a.flags = actionFlags{hasIfMatch: true}
 		a.describe = describeSagaOrFlow
 		cmd := newAction(s, flowResource, a)
-		cmd.Hidden = a.name == "retry" // replay has taken over, but must read a flow first, which a script's token may not
-		if run := cmd.RunE; a.name != "retry" {
-			cmd.Long += " --reason is required."
-			cmd.RunE = func(cmd *cobra.Command, args []string) error {
-				if reason, _ := cmd.Flags().GetString("reason"); strings.TrimSpace(reason) == "" {
-					return settings.NewUsageError(errors.New("--reason is required: it is kept in the flow's history and in the audit log"))
-				}
-				return run(cmd, args)
+		cmd.Long += " --reason is required."
+		run := cmd.RunE
+		cmd.RunE = func(cmd *cobra.Command, args []string) error {
+			if reason, _ := cmd.Flags().GetString("reason"); strings.TrimSpace(reason) == "" {
+				return settings.NewUsageError(errors.New("--reason is required: it is kept in the flow's history and in the audit log"))
 			}
+			return run(cmd, args)
 		}
 		commands = append(commands, cmd)
 	}

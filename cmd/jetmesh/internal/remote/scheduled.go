@@ -44,9 +44,6 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: "List scheduled events, earliest first. On a terminal, the deadlines of flows appear only with a filter, such as --type flow.timer."}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		if err := c.checkTenant(f.Tenant); err != nil {
-			return err
-		}
 		c.remarkOnOutboxes()
 		defer c.hintAtOutboxes()
 		f.WithoutFlows = c.terminal() && f == client.ListScheduledEventsParams{}
@@ -54,12 +51,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 			plural: "scheduled events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				f.Limit, f.Cursor = p.limit, p.cursor
-				page, err := c.ListScheduledEvents(ctx, f)
-				if f.WithoutFlows && isInvalid(err) { // the admin server may be from before 0.4
-					f.WithoutFlows = false
-					return c.ListScheduledEvents(ctx, f)
-				}
-				return page, err
+				return c.ListScheduledEvents(ctx, f)
 			},
 			sparse: f.Tenant != "",
 			header: []string{"ID", "DUE", "CONSUMER", "TYPE", "AGGREGATE", "KEY"},

@@ -98,7 +98,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("aggregate", aggregateName(e.AggregateType, e.AggregateId))
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
-	t.Field("status", eventStateCell(e.State, e.Status, e.NextRetryAt))
+	t.Field("status", eventStateCell(e.State, e.Status))
 	t.Field("why", operate.DualText{Terminal: e.WaitReason.Text})
 	t.Field("running", operate.DualText{Terminal: runningText(e.Running)})
 	if e.State == client.EventScheduled {

@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +12,7 @@ import (
 	"jetmesh/internal/text/quantity"
 )
 
-// stateWord translates the API's statuses, and its older words, to the states of docs/reference/concepts.md.
+// stateWord translates the API's statuses, and its words in traces, to the states of docs/reference/concepts.md.
 func stateWord(status string, retrying bool) string {
 	switch status {
 	case "pending", "dispatching", "in flight", "held", "not copied", "replayed":
@@ -28,12 +27,12 @@ func stateWord(status string, retrying bool) string {
 
 // stateCell shows the state on a terminal, and the API's status in piped output, which scripts compare.
 func stateCell[S ~string](status S, nextRetry time.Time) operate.DualText {
-	return eventStateCell("", status, nextRetry)
+	return operate.State(stateWord(string(status), !nextRetry.IsZero()), string(status))
 }
 
-// eventStateCell is stateCell for an event, which has a state unless its admin server is from before 0.6.
-func eventStateCell[S ~string](state client.EventState, status S, nextRetry time.Time) operate.DualText {
-	return operate.State(cmp.Or(string(state), stateWord(string(status), !nextRetry.IsZero())), string(status))
+// eventStateCell is stateCell for an event, whose state the admin server tells.
+func eventStateCell[S ~string](state client.EventState, status S) operate.DualText {
+	return operate.State(string(state), string(status))
 }
 
 // groupStateCell is like stateCell, for groups that mix retrying and exhausted records.
@@ -42,14 +41,6 @@ func groupStateCell[S ~string](status S) operate.DualText {
 		return operate.State("failing", "failed")
 	}
 	return stateCell(status, time.Time{})
-}
-
-// statesOf returns the states, or makes do with the counts of an admin server before 0.6.
-func statesOf(states *client.EventCounts, counts *client.Counts) *client.EventCounts {
-	if states != nil || counts == nil {
-		return states
-	}
-	return &client.EventCounts{Waiting: counts.Waiting, Retrying: counts.Retrying, Planned: counts.Planned, Exhausted: counts.Exhausted, Skipped: counts.Skipped}
 }
 
 // countOf formats one of the counts, with a + if there may be more.

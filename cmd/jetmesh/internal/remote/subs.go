@@ -149,11 +149,13 @@ func listHealth(c *adminCall) error {
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
 		if e.Queued && !slices.ContainsFunc(answer.Value.Items, func(s client.Subscription) bool { return s.Name == e.Subscription && s.Exists }) {
+			n := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting})
+			states := &client.EventCounts{Waiting: n.Waiting, Retrying: n.Retrying, Planned: n.Planned, Exhausted: n.Exhausted, Skipped: n.Skipped}
 			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindTap, Exists: true, Health: e.Health,
-				Counts: cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting}), EventTypes: []string{typesCell(&e).Terminal}})
+				Counts: n, States: states, EventTypes: []string{typesCell(&e).Terminal}})
 		}
 	}
-	unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is too old to tell
+	unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // an endpoint's health may be missing
 	for i := range subs {
 		subs[i].Health = cmp.Or(subs[i].Health, unknown)
 	}
@@ -198,7 +200,7 @@ func showSubscription(c *adminCall, args []string) error {
 			t.Field("consumers", strings.Join(sub.Consumers, ", "))
 			t.Field("state", subscriptionState(sub))
 			t.Field("health", operate.Health(sub.Health))
-			for _, line := range operate.Conditions(c.out, sub.Health) {
+			for _, line := range operate.Conditions(sub.Health) {
 				t.Field("condition", line)
 			}
 		}
@@ -235,7 +237,7 @@ func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	showSettings(t, w, sub.Settings)
 	for i, key := range sub.BlockedKeys {
 		state := "blocked"
-		if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys
+		if i < len(sub.BlockedAggregates) { // the list of subscribers has only the keys
 			key = blockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
 			if sub.BlockedAggregates[i].Held {
 				state = "held"
@@ -249,7 +251,7 @@ func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	for _, p := range sub.PassedOver {
 		why := "no handler"
 		if p.NeedsRefill {
-			why = "has a handler now; jetmesh doctor prints the " + operate.Word(w, "command to resend them", "refill")
+			why = "has a handler now; jetmesh doctor prints the command to resend them"
 		}
 		t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
 	}

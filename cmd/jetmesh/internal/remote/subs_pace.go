@@ -21,9 +21,6 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	}
 	p := sub.Pace
 	if p == nil {
-		if len(sub.Settings) > 0 {
-			t.Field("slots", "unknown, because a process is from before 0.7")
-		}
 		return
 	}
 	t.Field("slots", fmt.Sprintf("%d of %d busy", min(max(p.Busy, len(sub.Running)), p.Slots), p.Slots)) // runs are reported sooner than the load

@@ -27,7 +27,7 @@ const (
 // Processes are those of each service. They are nil if they are unknown.
 type Processes map[string][]client.ServiceProcess
 
-// processes returns nil if the admin server is from before 0.6.
+// processes returns nil if the admin server cannot tell.
 func (c *adminCall) processes() Processes {
 	list, err := c.ListServices(client.WithOutbox(withoutLink(c.ctx), ""))
 	if err != nil {
@@ -44,9 +44,7 @@ func (c *adminCall) processes() Processes {
 func inAllOutboxes[T any](c *adminCall, get func(context.Context) (T, error)) func(context.Context) (T, error) {
 	return func(ctx context.Context) (T, error) {
 		if c.terminal() && len(c.otherOutboxes()) > 0 {
-			if answer, err := get(client.WithOutbox(ctx, client.AllOutboxes)); err == nil { // an admin server before 0.6 refuses
-				return answer, nil
-			}
+			ctx = client.WithOutbox(ctx, client.AllOutboxes)
 		}
 		return get(ctx)
 	}
@@ -147,7 +145,7 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 			if _, isEndpoint := endpoints.IDOf(sub.Name); sub.Kind == mesh.KindTap && !isEndpoint {
 				name += " (tap)"
 			}
-			n, withoutCopy, oldest := cmp.Or(statesOf(sub.States, sub.Counts), &client.EventCounts{Waiting: sub.Lag}), "", ""
+			n, withoutCopy, oldest := cmp.Or(sub.States, &client.EventCounts{Waiting: sub.Lag}), "", ""
 			if n.WithoutCopy > 0 {
 				withoutCopy = countOf(n, "withoutCopy", n.WithoutCopy)
 			}
@@ -207,10 +205,10 @@ func ShowSubscriber(t *operate.Table, w io.Writer, sub *client.Subscription, sta
 		t.Field("state", state)
 	}
 	t.Field("health", operate.HealthWithAge(sub.Health))
-	for _, line := range operate.Conditions(w, sub.Health) {
+	for _, line := range operate.Conditions(sub.Health) {
 		t.Field("condition", line)
 	}
-	if n := statesOf(sub.States, sub.Counts); n != nil {
+	if n := sub.States; n != nil {
 		t.Field("events", statesWithBriefRuns(n, briefRuns(sub, n)))
 		if sub.Withheld == "" {
 			t.Field("list them", listCommand(sub.Consumers, n))

@@ -62,7 +62,7 @@ func stateOfStep(n *client.TraceNode) string {
 	return n.State
 }
 
-// inStates returns the steps with the states that lists show. What else an older word has said goes into the notes.
+// inStates returns the steps with the states that lists show. What else the API's word says goes into the notes.
 func inStates(nodes []client.TraceNode, notes map[string]string) []client.TraceNode {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {

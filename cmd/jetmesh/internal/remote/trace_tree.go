@@ -40,7 +40,7 @@ func (c *adminCall) printTree(id string) error {
 // treeIfAny returns the tree of an id. After an error, it returns an empty tree that says what is missing.
 func (c *adminCall) treeIfAny(id string) client.TraceTree {
 	tree, err := c.TraceTree(withoutLink(c.ctx), id)
-	// An admin server before 0.3 has no trees, and a saga without events has none either.
+	// A saga without events has no tree.
 	if e, ok := errors.AsType[*client.Error](err); err == nil || ok && e.Status == 404 {
 		return tree
 	}

@@ -99,7 +99,7 @@ func typesCell(e *client.WebhookEndpoint) operate.DualText {
 
 func endpointState(e *client.WebhookEndpoint) operate.DualText {
 	switch {
-	case e.Health != nil: // a server before 0.4 sends none
+	case e.Health != nil:
 		return operate.Health(e.Health)
 	case e.Enabled:
 		return operate.DualText{Terminal: "enabled"}
@@ -127,7 +127,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	switch waiting := quantity.Grouped(e.Waiting, "event"); {
 	case e.Queued:
 		t.Field("waiting", waiting)
-	case e.Waiting > 0: // a server before 0.5 does not count them
+	case e.Waiting > 0:
 		t.Field("waiting", waiting+", before its filters")
 	}
 	t.Field(t.Text(operate.DualText{Terminal: "name in logs", Piped: "subscription"}), e.Subscription)

@@ -30,7 +30,6 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		q.From = since.Time
 		q.To = until.Time
-		filtered := q != client.SearchWebhookDeliveriesParams{}
 		header := []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"}
 		if len(args) == 0 {
 			header = []string{"AT", "ENDPOINT", "STATUS", "TYPE", "ANSWER", "EVENT"}
@@ -45,11 +44,7 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 				operate.Whole("TOOK").Optional(3), operate.Cut("ANSWER", 14).Optional(1), operate.Whole("AT").As("AGE")},
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
-				if filtered || q.EndpointId == "" {
-					return c.SearchWebhookDeliveries(ctx, q)
-				}
-				// Without filters, use the operation that admin servers of release 0.1 have too.
-				return c.ListWebhookDeliveries(ctx, q.EndpointId, client.ListWebhookDeliveriesParams{Limit: p.limit, Cursor: p.cursor})
+				return c.SearchWebhookDeliveries(ctx, q)
 			},
 			row: func(a client.WebhookAttempt) []any {
 				status, text := fmt.Sprint(a.Status), a.Answer

@@ -90,13 +90,9 @@ func newWebhooksRotate(s *settings.Settings) *cobra.Command {
 		}
 		r := client.WebhookRotation{Secret: text, OverlapSeconds: int(overlap / time.Second), ExpireNow: overlap == 0 && cmd.Flags().Changed("overlap"), Reason: act.reason}
 		return c.withSecret(endpointResource.noun, ids, act.key, generated, func(id string) error {
-			err := c.changeWebhook("has a new secret", generated, func(ctx context.Context) (client.WebhookEndpoint, error) {
+			return c.changeWebhook("has a new secret", generated, func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.RotateWebhookSecret(ctx, id, r, client.RotateWebhookSecretParams{IdempotencyKey: act.key, IfMatch: act.ifMatch})
 			})
-			if e, ok := errors.AsType[*operate.Error](err); ok && len(e.Errors) > 0 && e.Errors[0].Field == "expireNow" {
-				e.Advice = "This admin server is too old for --overlap 0s: upgrade it, or give --overlap 1s."
-			}
-			return err
 		})
 	})
 	cmd.Flags().DurationVar(&overlap, "overlap", 0, "how long the old secrets keep signing, up to 720h; 0s ends them now (default 24h)")

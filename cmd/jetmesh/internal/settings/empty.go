@@ -14,8 +14,7 @@ func CheckEmpty(cmd *cobra.Command, names ...string) {
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		for _, name := range names {
 			switch f := cmd.Flags().Lookup(name); {
-			case f == nil || f.Name != name: // a former name leads to a flag of another name
-			case !f.Changed || f.Value.String() != "" && f.Value.String() != "[]":
+			case f == nil || !f.Changed || f.Value.String() != "" && f.Value.String() != "[]":
 			case name == "tenant":
 				return NewUsageError(fmt.Errorf("--%s is empty: give a value, or leave the flag out", name))
 			default:

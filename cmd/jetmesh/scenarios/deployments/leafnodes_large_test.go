@@ -107,7 +107,7 @@ func sized(bytes int) mesh.Event {
 
 func (l *linkedMesh) write(bytes int) string { return l.Write(sized(bytes))[0].Row.ID }
 
-// An earlier delivery, as to a process before 0.4, leaves the message unacked.
+// An earlier delivery has left the message unacked.
 func TestRedeliveryTooLargeForALeafNodeFails(t *testing.T) {
 	t.Parallel()
 	l := startLinked(t, "8MB", "1MB")
