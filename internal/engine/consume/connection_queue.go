@@ -126,12 +126,13 @@ func (t *shareTurn) beginLocked() {
 }
 
 func (t *shareTurn) endLocked() {
+	now := time.Now()
+	t.noteEndLocked(now)
 	t.member.turns--
 	removeFirst(&t.member.share.running, t)
 	if t.began.IsZero() {
 		return
 	}
-	now := time.Now()
 	t.chargeLocked(now)
 	party := t.party()
 	party.forgetSlowCalls(now)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/natsx/roster"
 )
 
 // A poolShare is the part of a connection pool that handlers without a Concurrency may hold together. Only a delivery
@@ -21,6 +22,9 @@ type poolShare struct {
 
 	waiting, running []*shareTurn  // the oldest first
 	clock            time.Duration // the front of the queue, where a party that was idle joins
+
+	lastHolder roster.ConnectionHolder // of the call that ended last
+	lastEnded  time.Time
 }
 
 // A shareMember is one subscription's use of a [poolShare].
@@ -30,6 +34,9 @@ type shareMember struct {
 	reserved int    // if positive, the member takes no turns
 	left     bool
 	guest    bool // see [ShareGuest]
+
+	slots  int       // how many calls it can have, if the share has set that
+	fullAt time.Time // when a call last ended while all slots had a turn
 
 	turns           int // that wait or run
 	waiting         []*shareTurn
@@ -107,7 +114,9 @@ func (s *Subscription) fitSharesLocked() {
 	if len(s.members) < len(s.Routes) || calls >= s.calls() {
 		return
 	}
-	s.fitsShare = true
+	for _, m := range s.members {
+		m.slots = calls
+	}
 	s.Concurrency = calls
 	if s.Batches != nil {
 		s.Batches.Calls = calls

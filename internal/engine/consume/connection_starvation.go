@@ -71,23 +71,50 @@ func (s *Subscription) waitsAsSlow() bool {
 // connectionHolders lists who holds the shared connections for which the runner's events wait. It returns nil if none
 // waits, or only for a moment. Events also wait for the pool if it has set the number of their slots, and all are busy.
 func (r *runner) connectionHolders(load *roster.Load) roster.ConnectionHolders {
-	waited, lacksSlots := r.starvation.hasWaitedLately(), r.sub.fitsShare && !load.Ordered && load.IsHigh()
+	waited, busy := r.starvation.hasWaitedLately(), !load.Ordered && load.IsHigh()
 	shares.Lock()
 	defer shares.Unlock()
 	for _, m := range r.sub.members {
-		if waited && len(m.waiting) > 0 || lacksSlots && m.turns >= r.sub.calls() {
+		if waited && len(m.waiting) > 0 || busy && m.wasFullLately() {
 			return m.share.holdersLocked()
 		}
 	}
 	return nil
 }
 
+// noteEndLocked remembers what held until a call ended. A slot has no turn from then until its next event has come, and a
+// report that falls into this gap must not conclude that the pool has room.
+func (t *shareTurn) noteEndLocked(now time.Time) {
+	m := t.member
+	if m.isFull() {
+		m.fullAt = now
+	}
+	if !t.began.IsZero() {
+		m.share.lastHolder = t.holder()
+		m.share.lastEnded = now
+	}
+}
+
+func (m *shareMember) isFull() bool { return m.slots > 0 && m.turns >= m.slots }
+
+func (m *shareMember) wasFullLately() bool {
+	return m.isFull() || time.Since(m.fullAt) <= starvationEndsAfter
+}
+
+func (t *shareTurn) holder() roster.ConnectionHolder {
+	return roster.ConnectionHolder{Subscription: t.member.name, Failing: t.isFailing()}
+}
+
+// holdersLocked names the last holder while all connections are changing hands.
 func (p *poolShare) holdersLocked() (list roster.ConnectionHolders) {
 	held := map[roster.ConnectionHolder]int{}
 	for _, t := range p.running {
 		if !t.began.IsZero() {
-			held[roster.ConnectionHolder{Subscription: t.member.name, Failing: t.isFailing()}]++
+			held[t.holder()]++
 		}
+	}
+	if len(held) == 0 && time.Since(p.lastEnded) <= starvationEndsAfter {
+		held[p.lastHolder] = 1
 	}
 	for holder, n := range held {
 		holder.Connections = n

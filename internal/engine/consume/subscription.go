@@ -48,7 +48,6 @@ type Subscription struct {
 	assigned registry.Assignment // operators' changes to the subscription, as last read
 
 	members           map[Route]*shareMember // of the handlers that take turns on their pool
-	fitsShare         bool                   // its Concurrency was lowered to its part of the share
 	sharedConnections int                    // the size of their share at the start
 }
 
