@@ -102,11 +102,8 @@ func NewORM[Tx any](begin func(context.Context) (Tx, error), sqlTx func(Tx) SQLT
 }
 
 // WithSchema returns a client for the outbox in another schema. "" means [DefaultSchema].
-func (c Client[Tx]) WithSchema(s Schema) Client[Tx] { return c.in(cmp.Or(s, DefaultSchema)) }
-
-// in is WithSchema without the default, for the functions that refuse an empty schema.
-func (c Client[Tx]) in(s Schema) Client[Tx] {
-	c.schema = s
+func (c Client[Tx]) WithSchema(s Schema) Client[Tx] {
+	c.schema = cmp.Or(s, DefaultSchema)
 	return c
 }
 

@@ -3,8 +3,6 @@ package outbox
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
@@ -59,24 +57,6 @@ func HandleBatch[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx conte
 		return sub.Invalid(errBatchWithBefore(route.Consumer))
 	}
 	return sub
-}
-
-// Once is short for [Handle] with a client for pgx, and a route of JSON events that are written for the consumer.
-//
-// Deprecated: use [Handle] with [New] and a [mesh.Route].
-//
-//go:fix inline
-func Once[T any](db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
-	return Handle(New(db), mesh.Route[T]{Consumer: consumer, Type: eventType}, fn)
-}
-
-// Subscribe is short for [Handle] with a client for pgx, and [mesh.Topic.Subscriber].
-//
-// Deprecated: use [Handle] with [New] and [mesh.Topic.Subscriber].
-//
-//go:fix inline
-func Subscribe[T any](db Beginner, consumer string, topic mesh.Topic[T], from mesh.From, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
-	return Handle(New(db), topic.Subscriber(consumer, from), fn)
 }
 
 func (c Client[Tx]) inbox() *inbox.DB[Tx] {

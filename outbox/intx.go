@@ -45,13 +45,6 @@ func (c Client[Tx]) InTx(ctx context.Context, fn func(ctx context.Context, tx Tx
 	})
 }
 
-// InTx is short for [Client.InTx] with pgx, for a function that needs no trace id.
-//
-// Deprecated: use [Client.InTx]. Its function also gets a context, which has the transaction's trace id.
-func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
-	return New(db).run(ctx, fn)
-}
-
 func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 	if c.open == nil {
 		return fmt.Errorf("outbox: %w", errNoDriver)
@@ -73,7 +66,7 @@ func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 	return tx.Run(ctx, fn)
 }
 
-// runTx is [InTx] for a transaction that was begun on db.
+// runTx is [Client.InTx] for a transaction that was begun on db.
 func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
 	var wakes wakeUps
 	own, wakesWithCommit := tx.(*lazytx.Tx)
@@ -114,7 +107,7 @@ func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	return db.Begin(ctx)
 }
 
-// ownedTx is a transaction that [InTx] opened.
+// ownedTx is a transaction that [Client.InTx] opened.
 type ownedTx struct {
 	pgx.Tx
 	*lineage.TxTrace
@@ -124,7 +117,7 @@ type ownedTx struct {
 	commitDeferred bool
 }
 
-// KeepOpen leaves the commit to [InTx], even if Commit is called. A saga needs that, since it writes after its Save.
+// KeepOpen leaves the commit to [Client.InTx], even if Commit is called. A saga needs that, since it writes after its Save.
 func (tx *ownedTx) KeepOpen() { tx.keptOpen = true }
 
 // EndedByStatement reports whether COMMIT or ROLLBACK was sent as SQL. A saga asks after its Save.
@@ -147,7 +140,7 @@ func (tx *ownedTx) Rollback(ctx context.Context) error {
 	return tx.Tx.Rollback(ctx)
 }
 
-// Begin opens a savepoint. Writes in it also leave the relay's wake-up to [InTx].
+// Begin opens a savepoint. Writes in it also leave the relay's wake-up to [Client.InTx].
 func (tx *ownedTx) Begin(ctx context.Context) (pgx.Tx, error) {
 	nested, err := tx.Tx.Begin(ctx)
 	if err != nil {

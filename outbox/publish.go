@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -23,21 +21,6 @@ import (
 // [Client.Write].
 func (c Client[Tx]) Publish(ctx context.Context, tx Tx, events ...mesh.Event) ([]Written, error) {
 	return c.writeTo(ctx, tx, topicLogTarget, events)
-}
-
-// Publish is short for [Client.Publish] with pgx and [mesh.Topic.New].
-//
-// Deprecated: use [Client.Publish] with [mesh.Topic.New].
-func Publish[T any](ctx context.Context, tx pgx.Tx, topic mesh.Topic[T], aggregateID string, data T) error {
-	return New(nil).publishOne(ctx, tx, topic.New(aggregateID, data))
-}
-
-func (c Client[Tx]) publishOne(ctx context.Context, tx Tx, e mesh.Event) error {
-	if e.PayloadErr != nil {
-		return e.PayloadErr
-	}
-	_, err := c.Publish(ctx, tx, e)
-	return err
 }
 
 var topicLogTarget = &insertTarget{

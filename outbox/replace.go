@@ -134,7 +134,10 @@ func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, 
 		}
 		to := *outboxTarget
 		to.keepsOwnHeaders = true
-		written, err = singleResult(box.writeTo(ctx, tx, &to, []mesh.Event{e}))
+		results, err := box.writeTo(ctx, tx, &to, []mesh.Event{e})
+		if len(results) > 0 {
+			written = results[0]
+		}
 		switch {
 		case written.Existed && written.Row.ID == e.ID:
 			return &StateError{Op: OpReplace, EventID: r.ID, Status: StatusSkipped, Reason: "it was replaced by event " + e.ID}

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
@@ -53,13 +51,6 @@ func (c Client[Tx]) Write(ctx context.Context, tx Tx, events ...mesh.Event) ([]W
 	return c.writeTo(ctx, tx, outboxTarget, events)
 }
 
-// Write is short for [Client.Write] with pgx and one event.
-//
-// Deprecated: use [Client.Write], which returns a result for each event.
-func Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
-	return singleResult(New(nil).Write(ctx, tx, event))
-}
-
 func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events []mesh.Event) ([]Written, error) {
 	if len(events) == 0 {
 		return nil, c.schema.Check()
@@ -80,14 +71,6 @@ func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events
 		owned.wakeUps.add(wakeUp{c.schema, to.notice, in.relayAsleep, began})
 	}
 	return written, err
-}
-
-// singleResult returns the result of a call with one event, or the zero value if the event was refused.
-func singleResult(written []Written, err error) (Written, error) {
-	if len(written) == 0 {
-		return Written{}, err
-	}
-	return written[0], err
 }
 
 // A TakenError reports that [Client.Write] did not write an event, because an event of another consumer, type or tenant

@@ -51,8 +51,3 @@ var Private = sibling.Outbox.(interface {
 func Plain[Tx any](client outbox.Client[Tx]) outbox.Client[Tx] {
 	return Private.Plain(client).(outbox.Client[Tx])
 }
-
-// AnySQL returns a client for the deprecated functions that take any [outbox.SQLTx].
-func AnySQL() outbox.Client[outbox.SQLTx] {
-	return outbox.NewORM(nil, func(tx outbox.SQLTx) outbox.SQLTx { return tx })
-}

@@ -22,7 +22,7 @@ import (
 
 // A Transaction is an open transaction of one driver. A handler sees it as a Tx.
 type Transaction[Tx any] interface {
-	// Insert is [Note.InsertPgx] or [Note.InsertSQL].
+	// Insert is [Note.InsertPgx], or its form for database/sql.
 	Insert(ctx context.Context, n Note) (first bool, inbox string, err error)
 	// Noted gives the transaction its id, after another statement than Insert has inserted notes.
 	Noted(Insertion)
@@ -187,7 +187,7 @@ func (db *DB[Tx]) learnName(inbox string) {
 	}
 }
 
-// markRunning records the transaction that the handler gets, for [IsNoted], [HandlerOn] and [NoteWrite].
+// markRunning records the transaction that the handler gets, for [HandlerOn] and [NoteWrite].
 func (db *DB[Tx]) markRunning(ctx context.Context, tx Transaction[Tx], subscription string) {
 	if c := acquired[Tx](ctx); c != nil {
 		c.running = tx

@@ -6,8 +6,8 @@
 //	acquire a transaction ─▶ insert the note ─▶ run the handler, if the note is new ─▶ COMMIT
 //	(before the attempt)     (again after a serialization failure)
 //
-// [DB] runs these steps on a [Transaction] of any driver. A handler that opens its own transaction takes only the
-// second step, with [Note.InsertSQL]. [BatchHandler] takes all steps for several events in one transaction.
+// [DB] runs these steps on a [Transaction] of any driver. [BatchHandler] takes them for several events in one
+// transaction.
 //
 // [OnExhausted] takes the same steps, and leaves a fence instead of its note. The protocol is in package consume.
 //

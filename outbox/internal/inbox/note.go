@@ -158,12 +158,7 @@ select ` + insertionSQL
 // homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.
 var homes sync.Map
 
-// InsertSQL is [Note.InsertPgx] for database/sql. It returns the id of tx if the note is new, and otherwise "".
-func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (xid, inbox string, err error) {
-	in, inbox, err := n.insertSQL(ctx, tx)
-	return in.xid, inbox, err
-}
-
+// insertSQL is [Note.InsertPgx] for database/sql.
 func (n Note) insertSQL(ctx context.Context, tx anydriver.SQL) (in Insertion, inbox string, err error) {
 	for _, key := range n.keysToTry() {
 		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(key), &in.xid, &in.fingerprint, &in.backend); err != nil {

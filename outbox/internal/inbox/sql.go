@@ -2,7 +2,6 @@ package inbox
 
 import (
 	"context"
-	"reflect"
 
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
@@ -31,12 +30,6 @@ func (t *SQL[Tx]) Session() string { return t.last.fingerprint + " " + t.last.ba
 func (*SQL[Tx]) Ended() bool { return false }
 
 func (t *SQL[Tx]) AnyDriver() anydriver.Conn { return t.Conn }
-
-// IsNoted reports whether tx is the transaction that the handler with ctx was given, and so has its note.
-func IsNoted(ctx context.Context, tx anydriver.SQL) bool {
-	c, ok := ctx.Value(connectionKey{}).(interface{ given() anydriver.Conn })
-	return ok && reflect.ValueOf(tx).Comparable() && c.given() == anydriver.Conn(tx)
-}
 
 // FailedToBegin is false, because database/sql sends BEGIN by itself.
 func (*SQL[Tx]) FailedToBegin() bool { return false }
