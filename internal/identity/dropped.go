@@ -25,8 +25,6 @@ type Recorded struct {
 	Holder       string // of the relay's lease
 	Epoch        int64
 	LeaseEnd     time.Time // by the database's clock
-
-	SharesPayloads bool // false before 0.8
 }
 
 // An oid survives a rename, so only a drop removes it.

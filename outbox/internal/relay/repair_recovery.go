@@ -42,8 +42,6 @@ type dbCheckpoint struct {
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 	// Recovered is when Unsure was set, by the mesh's clock.
 	Recovered time.Time `json:"recovered,omitzero"`
-	// SharesPayloads says that the relay can keep payloads once. Relays before 0.8 leave it out.
-	SharesPayloads bool `json:"sharesPayloads,omitempty"`
 
 	adopted bool   // it is that of a former source id
 	highest uint64 // highest sequence in the map Unsure, to rule out most outcomes quickly
@@ -74,8 +72,7 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 func RecordedOutbox(metadata map[string]string) identity.Recorded {
 	var m dbCheckpoint
 	_ = json.Unmarshal([]byte(metadata[checkpointKey]), &m)
-	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch, LeaseEnd: m.Database.Lease.UTC(),
-		SharesPayloads: m.SharesPayloads}
+	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch, LeaseEnd: m.Database.Lease.UTC()}
 }
 
 // A recovery delivers events again after the database has lost its latest transactions.
@@ -105,7 +102,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	}
 	r.checkpoint = dbCheckpoint{
 		Database: here, Home: r.lease.home, Schema: string(r.cfg.Schema), Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table,
-		Place: place, Stream: watcher.streamCreated, SharesPayloads: true,
+		Place: place, Stream: watcher.streamCreated,
 	}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
