@@ -122,10 +122,10 @@ func (d *deployment) start(r release, program string, env []string, args ...stri
 	return p
 }
 
-func (d *deployment) startRelay(r release) *deployed {
+func (d *deployment) startRelay(r release, flags ...string) *deployed {
 	d.t.Helper()
 	p := d.start(r, "jetmesh", []string{"JETMESH_DATABASE_URL=" + d.db.URL("relay"), "JETMESH_NATS_URL=" + d.nats.URL(mesh.RoleRelay),
-		"JETMESH_COMMANDS_NATS_URL=" + d.nats.URL(mesh.RoleHandler)}, "serve", "--listen", "127.0.0.1:0", "--log-level", "info")
+		"JETMESH_COMMANDS_NATS_URL=" + d.nats.URL(mesh.RoleHandler)}, append([]string{"serve", "--listen", "127.0.0.1:0"}, flags...)...)
 	meshtest.Await(d.t, "a relay of "+r.name+" to be ready or to end", func() bool { return strings.Contains(p.log.String(), "serve: ready") || len(p.ended) > 0 })
 	_, base, _ := strings.Cut(p.log.String(), "metrics at ")
 	base, _, _ = strings.Cut(base, "/metrics")

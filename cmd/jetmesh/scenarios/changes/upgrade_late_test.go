@@ -39,7 +39,7 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	early.awaitMore("handled")
 
 	t.Log("killed processes hold nothing up, and neither does a standby that everybody has forgotten")
-	standby := early.startRelay(last)
+	standby := early.startRelay(last, "--roles", "relay") // the role commands is a handler, which setup would see
 	meshtest.Await(t, "the standby to wait for the lease", func() bool { return standby.log.Has("waiting to take over") })
 	clitest.Must(0, standby.cmd.Process.Signal(syscall.SIGSTOP))(t)
 	for _, p := range []*deployed{earlyRelay, earlyService, lateRelay, lateService} {

@@ -336,7 +336,8 @@ func testStoredWork(t *testing.T, last, this release) {
 	unwanted := d.column(`select json_agg(id)::text from mesh.outbox where consumer = 'nobody'`)[0]
 	skip := d.call("POST", "events/skip-batch", "", `{"ids":`+unwanted+`,"perSecond":1,"reason":"unwanted"}`)["id"].(string)
 	d.call("POST", "jobs/"+skip+"/pause", "", `{}`)
-	meshtest.Await(t, "the job to pause", func() bool { return d.call("GET", "jobs/"+skip, "", "")["state"] == "paused" })
+	d.stop(server) // the job ends its step
+	server = d.serve(last, "admin")
 	release := d.holdErasure()
 	d.call("POST", "erasures", "", `{"aggregateType":"order","aggregateId":"erased","reason":"asked for"}`)
 	before := d.records()
