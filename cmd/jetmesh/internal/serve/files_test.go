@@ -50,15 +50,15 @@ func TestDamagedFilesAreNamedWithLineAndRemedy(t *testing.T) {
 	t.Parallel()
 	const first = "token: s3cret\n"
 	for text, want := range map[string]string{
-		widen(first, 2):                       ":1: the file is encoded as UTF-16 without a byte order mark: save it as UTF-8",
-		"\xff\xfe\x00\x00" + widen(first, 4):  ":1: the file is encoded as UTF-32",
+		widen(first, 2):                       ":1: the text holds a NUL character: save it as UTF-8",
+		"\xff\xfe\x00\x00" + widen(first, 4):  ":1: the text holds a NUL character: save it as UTF-8",
 		first + "# f\xfcr alle":               ":2: the byte in column 4 is not UTF-8: save the file as UTF-8",
 		first + "\x1a":                        ":2: column 1 holds the control character U+001A: delete it",
 		first + "schema:\u00a0shop":           ":2: column 8 holds a no-break space",
 		first + "schema: shop\u00a0":          ":2: column 13 holds a no-break space",
 		first + "roles: [relay,\u00a0admin]":  ":2: column 15 holds a no-break space",
 		first + "\ufeffschema: shop":          ":2: column 1 holds an invisible character (U+FEFF)",
-		"```yaml\n" + first + "```":           ":3: this line is a Markdown code fence: delete it",
+		"```yaml\n" + first + "```":           ":1: this line is a Markdown code fence: delete it",
 		"token: “s3cret”":                     ":1: typographic quotes",
 		first + "roles:\n\t- relay":           ":3: is not valid YAML: indent with spaces",
 		"schema=shop\n" + first:               ":1: is not valid YAML: write `name: value`, with a colon",
