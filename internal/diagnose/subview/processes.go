@@ -35,11 +35,6 @@ func WithProcesses(to client.Subscription, runs map[string][]client.Subscription
 	return to
 }
 
-// ProcessesByService is [ServiceProcesses].
-func ProcessesByService(processes []roster.Process, _ map[string]string, now time.Time) map[string][]client.ServiceProcess {
-	return ServiceProcesses(processes, now)
-}
-
 // ServiceProcesses lists the processes that are alive, by service.
 func ServiceProcesses(processes []roster.Process, now time.Time) map[string][]client.ServiceProcess {
 	by := map[string][]client.ServiceProcess{}
