@@ -104,7 +104,9 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 			return err
 		},
 		func() (err error) {
-			traffic, err = d.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
+			if d.Peers != nil { // a caller that needs only shapes asks no outbox
+				traffic, err = d.Peers.CallAll(ctx, peers.Request{Path: "/traffic"})
+			}
 			return err
 		},
 	)

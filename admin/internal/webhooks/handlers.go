@@ -18,7 +18,9 @@ type Handlers struct {
 	schemas typedocs.Schemas
 }
 
-func (s *Handlers) jobs() *bulk.Handlers { return &bulk.Handlers{Deps: s.Deps} }
+func (s *Handlers) jobs() *bulk.Handlers {
+	return &bulk.Handlers{Deps: s.Deps, Snapshots: s.Snapshots}
+}
 
 // All returns every endpoint that the caller may see.
 func (s *Handlers) All(ctx context.Context) ([]client.WebhookEndpoint, error) {
