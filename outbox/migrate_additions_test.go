@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	osexec "os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,12 +15,14 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/testkit/fixture"
@@ -153,6 +157,11 @@ func TestStandbyRefusesASchemaThatWasMigratedWhileItWaited(t *testing.T) {
 func TestUpgradeIsRefusedOnlyWhileARelayRenewsItsLease(t *testing.T) {
 	t.Parallel()
 	const before = 49
+	tooltest.NeedPostgres(t, postgres.FindBinaries)
+	binaries, err := postgres.FindBinaries()
+	if err != nil {
+		t.Fatal(err)
+	}
 	script, err := outbox.DefaultSchema.MigrationSQL(before)
 	if err != nil {
 		t.Fatal(err)
@@ -162,6 +171,15 @@ func TestUpgradeIsRefusedOnlyWhileARelayRenewsItsLease(t *testing.T) {
 		_, err := conn.Exec(t.Context(), script)
 		return err
 	}
+	runPsql := func(conn *pgx.Conn) error { // each statement commits alone, and an error stops nothing
+		psql := osexec.CommandContext(t.Context(), filepath.Join(binaries, "psql"), "--quiet", "--no-psqlrc", conn.Config().ConnString())
+		psql.Stdin = strings.NewReader(script)
+		out, err := psql.CombinedOutput()
+		if strings.Contains(string(out), "ERROR") {
+			return errors.New(string(out))
+		}
+		return err
+	}
 	for name, c := range map[string]struct {
 		lease     string
 		upgrade   func(*pgx.Conn) error
@@ -169,6 +187,8 @@ func TestUpgradeIsRefusedOnlyWhileARelayRenewsItsLease(t *testing.T) {
 	}{
 		"running":                {`now() + interval '5 s'`, migrate, true},
 		"running, another tool":  {`now() + interval '5 s'`, runScript, true},
+		"running, psql":          {`now() + interval '5 s'`, runPsql, true},
+		"stopped, psql":          {`null`, runPsql, false},
 		"just killed":            {`now() + interval '5 s'`, migrate, false},
 		"stopped, another tool":  {`null`, runScript, false},
 		"the clock was set back": {`now() + interval '1 day'`, runScript, false},

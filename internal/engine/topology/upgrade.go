@@ -125,25 +125,26 @@ func (m *Manager) upgrade(ctx context.Context) error {
 	return nil
 }
 
-// runByOldRelease returns the subscriptions that only processes of an old release run. A killed process stays in
-// the roster for minutes, so a subscription counts only if NATS sees it ask for messages, or take some.
+// runByOldRelease returns the subscriptions that processes of an old release run. A killed process stays in the roster
+// for minutes. So a subscription counts only if NATS sees it ask for messages or take some, or if the process has just
+// reported long calls.
 func (m *Manager) runByOldRelease(ctx context.Context) ([]string, error) {
-	processes, err := roster.List(ctx, kv.Open(m.bus.JS, m.bus.Names.FloorsBucket()), m.bus.Now())
+	now := m.bus.Now()
+	processes, err := roster.List(ctx, kv.Open(m.bus.JS, m.bus.Names.FloorsBucket()), now)
 	if err != nil {
 		return nil, fmt.Errorf("mesh: list the running processes: %w", err)
 	}
-	earlier, current := map[string]bool{}, map[string]bool{}
+	isBusy := map[string]bool{} // has each subscription of such a process
 	for _, p := range processes {
+		if p.StoreVersion >= roster.StoreVersion || now.Sub(p.SeenAt) > roster.GoneAfter {
+			continue
+		}
 		for _, s := range p.Subscriptions {
-			if p.StoreVersion < roster.StoreVersion {
-				earlier[s.Name] = true
-			} else {
-				current[s.Name] = true
-			}
+			hasLongCalls := slices.ContainsFunc(p.Busy, func(b roster.Busy) bool { return b.Subscription == s.Name })
+			isBusy[s.Name] = isBusy[s.Name] || hasLongCalls && now.Sub(p.SeenAt) <= roster.HungReportTTL
 		}
 	}
-	maps.DeleteFunc(earlier, func(name string, _ bool) bool { return current[name] })
-	if len(earlier) == 0 {
+	if len(isBusy) == 0 {
 		return nil, nil
 	}
 
@@ -162,8 +163,8 @@ func (m *Manager) runByOldRelease(ctx context.Context) ([]string, error) {
 		was, is := before[durable], after[durable]
 		return was != nil && is != nil && (is.NumWaiting > 0 || is.Delivered.Consumer != was.Delivered.Consumer)
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(earlier)), func(name string) bool {
-		return !isRead(m.bus.Names.OwnerDurable(name)) && !isRead(m.bus.Names.TapDurable(name))
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(isBusy)), func(name string) bool {
+		return !isBusy[name] && !isRead(m.bus.Names.OwnerDurable(name)) && !isRead(m.bus.Names.TapDurable(name))
 	}), nil
 }
 

@@ -189,7 +189,11 @@ func (mg Migrator) Script(version int) (string, error) {
 	b.WriteString(mg.Schema.SQL(createMigrationTables))
 	for _, m := range all {
 		if m.Version > version {
-			fmt.Fprintf(&b, "\n-- %04d %s\n%s\n%s", m.Version, m.Name, mg.Schema.SQL(m.up), mg.Schema.SQL(m.insertRecordSQL()))
+			sql := mg.Schema.SQL(m.up + "\n" + m.insertRecordSQL())
+			if m.OldestProgram > baseVersion { // one statement, because psql goes on after an error, also after the guard's
+				sql = "do $jetmesh$ begin execute $migration$\n" + sql + "$migration$; end $jetmesh$;\n"
+			}
+			fmt.Fprintf(&b, "\n-- %04d %s\n%s", m.Version, m.Name, sql)
 		}
 	}
 	b.WriteString(mg.indexScript())

@@ -42,6 +42,8 @@ type dbCheckpoint struct {
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 	// Recovered is when Unsure was set, by the mesh's clock.
 	Recovered time.Time `json:"recovered,omitzero"`
+	// Repairs is always true. Without it, a forgotten `jetmesh recover` of 0.8 would leave this outbox out in silence.
+	Repairs bool `json:"repairs"`
 
 	adopted bool   // it is that of a former source id
 	highest uint64 // highest sequence in the map Unsure, to rule out most outcomes quickly
@@ -102,7 +104,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	}
 	r.checkpoint = dbCheckpoint{
 		Database: here, Home: r.lease.home, Schema: string(r.cfg.Schema), Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table,
-		Place: place, Stream: watcher.streamCreated,
+		Place: place, Stream: watcher.streamCreated, Repairs: true,
 	}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)

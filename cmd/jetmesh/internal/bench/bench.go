@@ -39,7 +39,7 @@ Without a subcommand it measures bursts and single events; the subcommands measu
 Choose with --phases. The figures of other phases are 0 or absent.
 
   insert                       transactions of one event each
-  write                        outbox.Write against a plain insert
+  write                        the client's Write against a plain insert
   raw                          JetStream alone
   relay, end_to_end            a backlog sent; sent, handled and settled
   bare_relay, bare_end_to_end  the same by loops without guarantees

@@ -20,7 +20,7 @@ type statusCounts struct {
 	terminal        bool
 }
 
-// backlog formats the unfinished events. Scripts keep the released words.
+// backlog formats the unfinished events. A pipe gets the words that scripts match.
 func (f statusCounts) backlog() string {
 	if f.terminal {
 		return fmt.Sprintf("waiting %s  failing %s", f.pending, f.failed)

@@ -3,12 +3,16 @@
 package changes
 
 import (
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/upkeep"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -18,6 +22,7 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	nats := meshtest.StartRoles(t)
 	early := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: nats}
 	late := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: nats}
+	operator := clitest.Must(mesh.New(nats.Connect(mesh.RoleAdmin), mesh.Config{}))(t)
 	early.install(last)
 	late.install(last)
 	earlyRelay, earlyService := early.startRelay(last), early.startService(last)
@@ -37,6 +42,13 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	early.operate(this, exitFailure, `still works on schema "mesh": stop the relays`, "migrate", "up")
 	early.operate(last, exitOK, "is at this program's version", "migrate", "validate")
 	early.awaitMore("handled")
+	newer := late.startService(this, "QUIET=yes", "CONSUMERS=stock")
+	meshtest.Await(t, "a handler of this release to be listed", func() bool {
+		processes := clitest.Must(upkeep.Processes(t.Context(), operator))(t)
+		return slices.ContainsFunc(processes, func(p roster.Process) bool { return p.StoreVersion == roster.StoreVersion })
+	})
+	early.operate(this, exitFailure, "still runs the handlers of jetmesh-commands, orders, stock", "topology", "apply")
+	late.stop(newer)
 
 	t.Log("killed processes hold nothing up, and neither does a standby that everybody has forgotten")
 	standby := early.startRelay(last, "--roles", "relay") // the role commands is a handler, which setup would see
@@ -65,6 +77,11 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	earlyRelay, earlyService = early.startRelay(this), early.startService(last)
 	early.awaitMore("handled")
 	early.stop(earlyService)
+	outcomes := operator.Names.OutcomesDurable(clitest.Must(outbox.DefaultSchema.State(t.Context(), early.db.Pool))(t).Source)
+	durable := clitest.Must(operator.JetStream().Consumer(t.Context(), operator.Names.OutcomesStream(), outcomes))(t)
+	if stored := durable.CachedInfo().Config.Metadata["mesh.database"]; !strings.Contains(stored, `"repairs":true`) {
+		t.Errorf("the late team's `jetmesh recover` would leave this outbox out: %s", stored)
+	}
 
 	t.Log("the late team's events wait while its relay is stopped")
 	earlyService = early.startService(this)
