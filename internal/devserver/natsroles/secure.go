@@ -46,7 +46,7 @@ tls {
 # refuses writes since the disk was full: free the disk, then restart NATS.
 http: "127.0.0.1:8222"
 
-# Payload and headers of an event together; outbox.Write refuses what is larger.
+# Payload and headers of an event together; the outbox refuses what is larger.
 max_payload: 1MB
 
 jetstream {
