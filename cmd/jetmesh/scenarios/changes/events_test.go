@@ -139,7 +139,7 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.Jetmesh(exitOK, "LAST WRITTEN order.created 2 2 2", "subs", "give-up", "fax", "--dry-run")
 	c.Jetmesh(exitOK, "order.created 2 0 2", "subs", "give-up", "fax", "--before", "1d", "--yes")
 	c.Jetmesh(exitOK, "2 events skipped, 0 of them only in Postgres", "subs", "give-up", "fax", "--type", "order.created", "--yes")
-	c.Jetmesh(exitOK, "3 events skipped, 3 of them only in Postgres; 1 scheduled events cancelled", "subs", "give-up", "telex", "--yes")
+	c.Jetmesh(exitOK, "3 events skipped, 3 of them only in Postgres; 1 scheduled event cancelled", "subs", "give-up", "telex", "--yes")
 	c.Handle(fax)
 	c.EachOnce()
 	if skipped := c.Count(outbox.StatusSkipped); skipped != 5 || calls.Load() != 1 {

@@ -171,7 +171,7 @@ func TestCommandsRefuseAReplacedOriginal(t *testing.T) {
 	const replaced = "has replaced this database"
 	for _, command := range []string{
 		"erase order 1 --yes --skip-unfinished", "erase order 1 --dry-run", "topics retain order.created 400d --yes", "topology restore",
-		"topics unsubscribe flow-join waiver.signed --yes", "subs refill mail --owner --consumer mail --from 1h", "subs give-up mail --yes",
+		"topics unsubscribe flow-join waiver.signed --yes", "subs resend mail --owner --subscriber mail --from 1h", "subs give-up mail --yes",
 		"subs rename mail mailer", "subs move mail mailer --no-inbox",
 	} {
 		refuses(operate.ExitConflict, replaced, append(strings.Fields(command), "--database-url", old)...)

@@ -43,7 +43,7 @@ func TestChangeRenameOfAnOrderedOwner(t *testing.T) {
 	c.Check(err)
 	early.Handle(c.Subscriptions("early", next)...)
 	err = early.Run(t.Context())
-	for _, advice := range []string{"name the subscription mail;", "mesh.Tap", "`jetmesh subs move mail mailer --consumers mail`"} {
+	for _, advice := range []string{"name the subscription mail;", "mesh.Tap", "`jetmesh subs move mail mailer --subscribers mail`"} {
 		if err == nil || !strings.Contains(err.Error(), advice) {
 			t.Errorf("the error of a second owner lacks %q: %v", advice, err)
 		}

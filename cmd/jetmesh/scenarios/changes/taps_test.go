@@ -169,7 +169,7 @@ func TestRefillOfATapMadeWithOnceForgetsNotes(t *testing.T) {
 			}
 			awaitAnswered(c, 6)
 			for round := 2; round <= 3; round++ {
-				c.Jetmesh(exitOK, "warning: 1 events have a failure record", forget...)
+				c.Jetmesh(exitOK, "warning: 1 event has a failure record", forget...)
 				awaitAnswered(c, 3+3*round)
 				for _, id := range ids {
 					if n := c.Lookup(c.Effects, id); n != round {
