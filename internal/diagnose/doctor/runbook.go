@@ -56,7 +56,7 @@ var descriptions = []struct {
 		{"clock.postgres", "",
 			"The clock of Postgres differs from this machine's clock by more than 2 s. Run NTP. Retries work even with wrong clocks."},
 		{"schema.migrations", "",
-			"The outbox's tables do not match this program. Run `jetmesh migrate up`; services can keep writing meanwhile. If the schema is too new, [use a newer program](docs/operating/upgrade.md#going-back). If somebody renamed the schema, rename it back."},
+			"The outbox's tables do not match this program. Stop the old release's relays and handlers, back up, and run `jetmesh setup`. If the schema is too new, [use a newer program](docs/operating/upgrade.md#going-back). If somebody renamed the schema, rename it back."},
 		{"schema.indexes", "",
 			"An index of the outbox is missing or unusable. Run `jetmesh migrate up`; services can keep writing meanwhile."},
 		{"schema.invalid_indexes", "docs/operating/sizing.md#reindexing",
