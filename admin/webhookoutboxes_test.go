@@ -44,6 +44,11 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		must(err)
 		o.Bucket = bucket.New(m)
 		snapshot.NewCache(o.Deps, nil, o.Log).Register(ctx, &snapshot.Snapshot{Relay: client.Relay{Source: own.Source}, OwnID: own})
+		o.Env.Run("peers", o.Peers.Run)
+		meshtest.Await(t, "the directory of outboxes", func() bool {
+			_, err := o.Peers.List(ctx)
+			return err == nil
+		})
 		ids = append(ids, id)
 		taps = append(taps, hooktaps.NewReconciler(o.Deps, o.Log))
 	}

@@ -1,7 +1,6 @@
-// Package floors declares the keys of the bucket mesh-floors. They are stored, and released programs read them: none
-// may change.
+// Package floors declares the keys of the bucket mesh-floors. They are stored, so none may change.
 //
 // A durable's checkpoint is stored under the durable's name, a key of one token. Every other key needs a second token,
-// or released programs take its document for a checkpoint. The keys of topics are the exception, because a relay's NATS
+// or its document is taken for a checkpoint. The keys of topics are the exception, because a relay's NATS
 // user may write only keys of one token; see package subscribers.
 package floors

@@ -50,7 +50,7 @@ func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
 }
 
 func TestAdviceNamesCommandsThatShowTheRecord(t *testing.T) {
-	o := client.Overview{Causes: []client.Cause{{Kind: "saga", FlowId: "1"}}}
+	o := client.Overview{Causes: []client.Cause{{Kind: "saga", FlowId: "1"}}, CauseTotals: []client.CauseTotal{{Kind: "saga", Ongoing: 1}}}
 	if text := omittedCauses(&o, nil); !strings.Contains(text, "jetmesh doctor") {
 		t.Errorf("want a command that lists flows, got %q", text)
 	}
