@@ -101,9 +101,9 @@ func TestSetupUpgradesTheStoreBesideHandlersOfThisRelease(t *testing.T) {
 	e := newEmptyServers(t)
 	e.expect(exitOK, "setup --total-bytes 268435456")
 	env := meshtest.WithPool(t, e.Pool)
-	env.NC = e.roles.Connect(mesh.RoleAdmin)
-	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	engine := meshaccess.Engine(m)
+	env.NC = e.roles.Connect(mesh.RoleHandler)
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	engine := meshaccess.Engine(must(mesh.New(e.roles.Connect(mesh.RoleAdmin), mesh.Config{}))(t))
 	meshtest.Await(t, "the process to be listed", func() bool { return len(must(engine.Registry.Processes(t.Context()))(t)) > 0 })
 	if err := engine.Bus.JS.SetStreamFields(t.Context(), "KV_mesh-floors", map[string]any{"metadata": nil}); err != nil {
 		t.Fatal(err)
