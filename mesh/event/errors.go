@@ -1,6 +1,7 @@
 package event
 
 import (
+	"errors"
 	"fmt"
 	"time"
 )
@@ -68,19 +69,19 @@ func (e *PostponedError) Unwrap() error { return e.Err }
 // it raises no alert. The event is redelivered after d, which is clamped to between 0 and 24
 // hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as postponed with
 // err. In an Ordered subscription or a tap it waits in the stream: err is then only logged, and Attempt does not rise.
-// [Permanent] around a postponement cancels it. Postpone(d, nil) is nil.
+// [Permanent] around a postponement cancels it. A nil err postpones the event too.
 func Postpone(d time.Duration, err error) error {
 	if err == nil {
-		return nil
+		err = errors.New("the handler called Postpone without a reason")
 	}
 	return &PostponedError{Delay: min(max(d, 0), 24*time.Hour), Err: err}
 }
 
 // RetryAfter wraps a handler's error to retry after d instead of the backoff. d is clamped to between 0 and 24 hours.
-// The attempt counts as failed. RetryAfter(d, nil) is nil.
+// The attempt counts as failed. With a nil err, the event is retried too.
 func RetryAfter(d time.Duration, err error) error {
 	if err == nil {
-		return nil
+		err = errors.New("the handler called RetryAfter without an error")
 	}
 	return &RetryAfterError{Delay: min(max(d, 0), 24*time.Hour), Err: err}
 }

@@ -37,7 +37,7 @@ func TestDelayIsWithinItsCeilingForEveryRetry(t *testing.T) {
 
 func TestWrappedErrorsKeepTheirCause(t *testing.T) {
 	cause := errors.New("cause")
-	if Permanent(nil) != nil || RetryAfter(time.Second, nil) != nil {
+	if Permanent(nil) != nil {
 		t.Error("nil became an error")
 	}
 	for _, err := range []error{Permanent(cause), RetryAfter(time.Second, cause)} {
