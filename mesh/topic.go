@@ -1,10 +1,11 @@
 package mesh
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
 	"time"
+
+	"jetmesh/internal/jsonx/jsonfields"
 )
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
@@ -26,7 +27,8 @@ type Topic[T any] struct {
 const Forever time.Duration = math.MaxInt64
 
 // New returns an event of this topic with data as its payload, for outbox.Client.Publish. Set its IdempotencyKey,
-// Headers or NotBefore as needed. If data cannot be encoded, the event has a PayloadErr, which Publish returns.
+// Headers or NotBefore as needed. If data cannot be encoded, the event has a PayloadErr, which Publish returns. So does
+// an event whose JSON would lose a whole struct, because that exports none of its fields.
 func (t Topic[T]) New(aggregateID string, data T) Event {
 	e := Event{Type: t.Type, AggregateType: t.AggregateType, AggregateID: aggregateID}
 	err := t.checkCodec()
@@ -35,7 +37,7 @@ func (t Topic[T]) New(aggregateID string, data T) Event {
 		e.PayloadErr = fmt.Errorf("mesh: %w", err)
 		return e
 	case t.Codec == nil:
-		e.Payload, err = json.Marshal(&data) // by address, so that a MarshalJSON with a pointer receiver applies
+		e.Payload, err = jsonfields.Marshal(&data) // by address, so that a MarshalJSON with a pointer receiver applies
 	default:
 		e.ContentType = t.Codec.contentType
 		e.Payload, err = t.Codec.encode(&data)

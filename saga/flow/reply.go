@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -124,7 +125,7 @@ func (c Caller) write(ctx context.Context, tx flowstore.Tx, eventType string, da
 	if c.Key == "" {
 		return errEmptyCaller
 	}
-	payload, err := json.Marshal(data)
+	payload, err := jsonfields.Marshal(data)
 	if err != nil {
 		return fmt.Errorf("flow: encode the reply: %w", err)
 	}

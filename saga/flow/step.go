@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/jsonx/shape"
 )
 
@@ -47,7 +48,7 @@ func Ask[S, Q, R any](request Request[Q, R], payload func(S) Q) AskStep[S, Q, R]
 			if err != nil {
 				return nil, err
 			}
-			return json.Marshal(new(payload(s)))
+			return jsonfields.Marshal(new(payload(s)))
 		}
 	}
 	return AskStep[S, Q, R]{def: def}

@@ -36,6 +36,9 @@ func findUnexported(t reflect.Type, seen map[reflect.Type]bool) string {
 			return name
 		}
 	}
+	if _, isMessage := reflect.PointerTo(t).MethodByName("ProtoReflect"); isMessage { // its unexported fields are caches
+		return ""
+	}
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if len(fields) == 0 && !f.IsExported() && f.Type.Size() > 0 && f.Name != "_" && f.Tag.Get("json") != "-" {
