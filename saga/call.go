@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/text/errortext"
 )
 
 const (
@@ -64,7 +66,7 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 			r.panicked = recover()
 			if r.panicked != nil {
 				r.err = fmt.Errorf("%s panicked: %v", cb.name, r.panicked)
-				c.withStepFields(c.logger.Error()).Err(r.err).Bytes("stack", debug.Stack()).Msg("a saga action panicked")
+				c.withStepFields(c.logger.Error()).Str("error", errortext.Of(r.err)).Bytes("stack", debug.Stack()).Msg("a saga action panicked")
 			}
 			select {
 			case replied <- r:
@@ -134,7 +136,7 @@ func (c caller) undoLate(ctx context.Context, request []byte, r callResult) {
 		result, _ = encode(r.answer) // if encoding fails, the call is compensated as one of unknown outcome
 	}
 	if err := c.compensate(ctx, request, result); err != nil {
-		c.withStepFields(c.logger.Error()).Err(err).Msg("a call returned after it was given up, and could not be compensated")
+		c.withStepFields(c.logger.Error()).Str("error", errortext.Of(err)).Msg("a call returned after it was given up, and could not be compensated")
 	}
 }
 

@@ -273,7 +273,7 @@ func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequi
 	}
 	fault("called")
 	if reply.err != nil {
-		r.lastCall = &callOutcome{Seq: s.Seq, State: StepPending, Error: truncateText(reply.err.Error())}
+		r.lastCall = &callOutcome{Seq: s.Seq, State: StepPending, Error: storedText(reply.err)}
 		if hadNoEffect(reply.err) {
 			r.lastCall.State = StepNotApplied
 		}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"jetmesh/internal/text/errortext"
 )
 
 // undo handles a failed saga: it first settles whether the saga committed after all, and if not, compensates its steps.
@@ -22,7 +24,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	decided, err := r.settle(ctx, cause)
 	switch {
 	case err != nil && r.inDoubt:
-		log.Warn().Err(err).AnErr("cause", cause).Msg("it is not known whether a saga committed; the relay finishes it")
+		log.Warn().Err(err).Str("cause", errortext.Of(cause)).Msg("it is not known whether a saga committed; the relay finishes it")
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
 	case err != nil && r.loggedSteps == 0:
 		return cause // no action was called, so there is nothing to undo
@@ -75,12 +77,14 @@ func (r *run) settle(ctx context.Context, cause error) (decided settlement, err 
 	fault("settle")
 	err = r.retryQuery(ctx, func(ctx context.Context) (err error) {
 		if err = r.storeFailure(ctx, cause); err == nil {
-			decided, err = r.log.Settle(ctx, r.header, r.lastCall, truncateText(cause.Error()))
+			decided, err = r.log.Settle(ctx, r.header, r.lastCall, storedText(cause))
 		}
 		return err
 	})
 	return decided, err
 }
+
+func storedText(err error) string { return truncateText(errortext.Of(err)) }
 
 // truncateText makes text safe to store: at most maxTextBytes bytes of valid UTF-8, without NUL.
 func truncateText(text string) string {

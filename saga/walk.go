@@ -78,8 +78,8 @@ func (w *compensator) compensateStep(ctx context.Context, ref sagaRef, s loggedS
 	state, text := StepCompensated, ""
 	if failure != nil {
 		state = StepFailed
-		text = truncateText(failure.Error())
-		w.logger.Warn().Err(failure).Int("step", s.Seq).Str("code", s.Code).Msg("a compensation failed")
+		text = storedText(failure)
+		w.logger.Warn().Str("error", text).Int("step", s.Seq).Str("code", s.Code).Msg("a compensation failed")
 	}
 	w.metrics.countCompensation(s.Code, state)
 	writing, cancel := finalWriteContext(ctx)

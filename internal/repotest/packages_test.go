@@ -5,6 +5,7 @@ package repotest
 var packages = []string{
 	// Basics
 	"internal/text/clip",
+	"internal/text/errortext",
 	"internal/text/quantity",
 	"internal/clockskew",
 	"internal/slowlock",

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -112,7 +113,7 @@ func neverDeadLetter(once mesh.Handler) mesh.Handler {
 		var first attempt
 		err := run(&first)
 		if err != nil && first.appWork != "" {
-			err = run(&attempt{failure: first.appWork + ": " + err.Error()})
+			err = run(&attempt{failure: first.appWork + ": " + errortext.Of(err)})
 		}
 		if err == nil {
 			return nil

@@ -17,12 +17,13 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/spans"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh/event"
 )
 
 // A Failure describes a failed attempt.
 type Failure struct {
-	Code, Text string
+	Code, Text string        // Text is clean; see package errortext
 	Permanent  bool          // a retry cannot help
 	Delay      time.Duration // delay before the next attempt; negative to use the backoff
 	Postponed  bool          // the run does not count as an attempt
@@ -49,7 +50,7 @@ func Cause(f *Failure) error { return f.cause }
 
 // Failed makes a failure that did not come from a handler's error.
 func Failed(code, format string, args ...any) *Failure {
-	return &Failure{Code: code, Text: fmt.Sprintf(format, args...), Delay: -1}
+	return &Failure{Code: code, Text: errortext.Clean(fmt.Sprintf(format, args...)), Delay: -1}
 }
 
 // classify converts a handler's error to a Failure. It returns nil for nil.
@@ -57,7 +58,7 @@ func classify(err error) *Failure {
 	if err == nil {
 		return nil
 	}
-	f := &Failure{Code: errorCode(err), Text: err.Error(), Delay: -1}
+	f := &Failure{Code: errorCode(err), Text: errortext.Of(err), Delay: -1}
 	f.goType = spans.ErrorType(err, (*event.PermanentError)(nil), (*event.RetryAfterError)(nil), (*undecodableError)(nil))
 	if errors.As(err, new(*undecodableError)) {
 		f.Code = event.CodeUndecodable

@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/text/errortext"
 )
 
 // An Origin is the trace context in which an event or command was written.
@@ -80,5 +82,5 @@ func (x Exception) Record(span trace.Span, errorType string) {
 
 // Fail marks a span as failed with err. If err is a plain text error, fallback is used as error.type.
 func Fail(span trace.Span, err error, fallback string) {
-	Exception{Message: err.Error()}.Record(span, cmp.Or(ErrorType(err), fallback))
+	Exception{Message: errortext.Of(err)}.Record(span, cmp.Or(ErrorType(err), fallback))
 }
