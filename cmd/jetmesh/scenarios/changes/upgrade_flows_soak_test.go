@@ -39,7 +39,7 @@ func TestSoakUpgradeFinishesTheFlowsOf03(t *testing.T) {
 		})
 	}
 	d.run(earlier, urls, exitOK, "", "migrate", "up")
-	d.run(earlier, urls, exitOK, "", "topology", "apply")
+	d.run(earlier, urls, exitOK, "", "topology", "apply", "--total-bytes", "268435456")
 	handler := d.start(earlier, "flows", urls, "shipped", "timed-out")
 	await("2", `select count(*) from mesh.flow`)
 	d.kill(handler)
