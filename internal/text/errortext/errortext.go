@@ -1,4 +1,3 @@
-// Package errortext makes the text of a user's error safe to store, log and send.
 package errortext
 
 import (
