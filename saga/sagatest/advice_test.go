@@ -41,6 +41,9 @@ func TestKitLogsAdviceAndFailsOnlyOnRequest(t *testing.T) {
 		env := outboxtest.New(tb, outboxtest.Config{FailOnAdvice: fail})
 		route := mesh.Topic[sealed]{Type: "sealed"}.For("vault")
 		env.Handle(mesh.Handle(route, func(context.Context, mesh.Delivery[sealed]) error { return nil }))
+		if route.New("1", sealed{"a"}).PayloadErr == nil {
+			t.Error("the payload that the advice is about can be written")
+		}
 		steps := []flow.Step[card]{flow.Sleep[card](30), flow.Await[card](shipped).Apply(func(c *card, _ string) { c.code = "456" })}
 		flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, flow.Definition[card]{Name: "sale", Steps: steps}))
 		flows.Start("1", card{code: "123"})

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -19,7 +21,7 @@ import (
 	"jetmesh/saga/sagatest"
 )
 
-var errWithKey = errors.New(`Post "https://cards.example.com/refund?key=SECRET": EOF`)
+var errWithKey error = &url.Error{Op: "Post", URL: "https://cards.example.com/refund?key=SECRET", Err: io.EOF}
 
 func requireOnlyHost(t *testing.T, place, text string) {
 	t.Helper()
