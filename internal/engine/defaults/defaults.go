@@ -68,8 +68,8 @@ func of08() Values {
 
 // Of checks the fields of a mesh.Defaults, and returns its values. They are zero after an error.
 func Of(release, tenant string) (Values, error) {
-	if release == "" && tenant == "" {
-		return Values{}, nil
+	if release == "" {
+		release = Newest
 	}
 	v, known := releases[release]
 	if !known {
