@@ -22,7 +22,6 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -129,7 +128,7 @@ func (s *shop) open(ctx context.Context) (err error) {
 	s.onClose(func() { _ = s.relay.stop(syscall.SIGKILL) })
 	return errors.Join(
 		s.relay.start(),
-		s.startService(ctx, "newest", mesh.Defaults{Release: defaults.Newest}, orderedBooks, unorderedBooks),
+		s.startService(ctx, "newest", mesh.Defaults{}, orderedBooks, unorderedBooks),
 		s.startService(ctx, "older", mesh.Defaults{}, olderBooks),
 		s.startWriter(ctx),
 	)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/mesh"
 )
 
@@ -57,7 +56,7 @@ func (s settings) defaults() mesh.Defaults {
 	if !s.hasDefaults() {
 		return mesh.Defaults{}
 	}
-	return mesh.Defaults{Release: defaults.Newest, Tenant: "tenant"}
+	return mesh.Defaults{Tenant: "tenant"}
 }
 
 // unlessDefaults returns the value that a service sets, which is zero if the defaults decide.

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/mesh"
 )
@@ -18,7 +17,7 @@ type setup struct {
 var (
 	// recommended is the setup of the guide, with pgx's default pool on a small machine. Its subscriptions set nothing
 	// that the defaults set.
-	recommended = setup{defaults: mesh.Defaults{Release: defaults.Newest, Tenant: "tenant"}, poolSize: 4, attempts: 10}
+	recommended = setup{defaults: mesh.Defaults{Tenant: "tenant"}, poolSize: 4, attempts: 10}
 	// explicit is a program that sets its limits itself.
 	explicit = setup{poolSize: 16, attempts: workload.MaxRetries}
 )

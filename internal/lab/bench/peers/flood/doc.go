@@ -16,7 +16,7 @@
 // # Hanging tenants
 //
 //	make flood FLAGS='-only hang,hang-ordered-tx'
-//	make flood FLAGS='-only hanging -defaults 0.7'   # all of these cases
+//	make flood FLAGS='-only hanging'   # all of these cases
 //
 // In the cases that begin with "hang", the calls of one or five further tenants last until their Timeout. The subscriber
 // has FairBy, and its handlers have a pool of 24 connections. The quiet tenants begin after two Timeouts. The flood's rate

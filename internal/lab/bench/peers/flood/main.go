@@ -37,7 +37,6 @@ type scenario struct {
 	slowEvents             int  // of each subscriber with slow calls
 
 	length, roundTrip, timeout time.Duration
-	defaults                   string
 }
 
 var scenarios = slices.Concat([]scenario{
@@ -80,7 +79,6 @@ func main() {
 	length := flag.Duration("length", 10*time.Second, "how long the quiet tenants write")
 	roundTrip := flag.Duration("round-trip", 0, "delay that a proxy adds to each round trip to NATS")
 	timeout := flag.Duration("timeout", 5*time.Second, "the Timeout of hanging calls")
-	defaults := flag.String("defaults", "", "the release whose defaults the subscriber has")
 	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues, "+
 		"and of hang, hang-many, hang-five, each also with -ordered, -tx or -ordered-tx; hanging is all of the latter; also pool-hang, pool-slow")
 	output := flag.String("o", "table", "table or json")
@@ -97,7 +95,6 @@ func main() {
 		list[i].length = *length
 		list[i].roundTrip = *roundTrip
 		list[i].timeout = *timeout
-		list[i].defaults = *defaults
 	}
 	if err == nil {
 		err = measureAll(ctx, list)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/lab/bench/disk"
 	"jetmesh/internal/lab/delay"
 	"jetmesh/mesh"
@@ -138,9 +136,8 @@ func (r *run) connect() (*mesh.Mesh, error) {
 		return nil, err
 	}
 	cfg := meshConfig
-	cfg.Defaults.Release = r.defaults
 	if r.sharesPool {
-		cfg.Defaults = mesh.Defaults{Release: cmp.Or(r.defaults, defaults.Newest), Tenant: r.header()}
+		cfg.Defaults.Tenant = r.header()
 	}
 	m, err := mesh.New(nc, cfg)
 	if err != nil {

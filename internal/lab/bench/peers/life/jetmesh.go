@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/sharedpayload"
@@ -21,9 +20,6 @@ import (
 )
 
 const consumer, eventType = "billing", "order.placed"
-
-// recommended are the defaults that the guide recommends.
-var recommended = mesh.Defaults{Release: defaults.Newest}
 
 // usualHandlers is the default of -handlers, and of a subscriber's Concurrency.
 const usualHandlers = 16
@@ -115,7 +111,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 		}
 		on.clients = append(on.clients, nc)
 		on.atStop(func() error { nc.Close(); return nil })
-		if *m, err = mesh.New(nc, mesh.Config{Defaults: recommended, Logger: errorLog}); err != nil {
+		if *m, err = mesh.New(nc, mesh.Config{Logger: errorLog}); err != nil {
 			return contender{}, err
 		}
 	}

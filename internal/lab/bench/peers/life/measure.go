@@ -73,9 +73,6 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 	if err := group.Wait(); err != nil {
 		return result{}, err
 	}
-	if e.library == "jetmesh" || e.library == "saga" {
-		r.Defaults = recommended.Release
-	}
 	return r, checkEffects(ctx, m.on.library, m.load.written, s.subscribers)
 }
 

@@ -11,7 +11,6 @@ import (
 // result holds one contender's figures. Costs are for one event. Scripts read the JSON keys.
 type result struct {
 	Name          string   `json:"name"`
-	Defaults      string   `json:"defaults,omitempty"` // the release whose defaults jetmesh had
 	Rate          int      `json:"per_s"`
 	Seconds       float64  `json:"seconds"`                // for which that rate was offered
 	Held          bool     `json:"held"`                   // whether its p99 was under -p99

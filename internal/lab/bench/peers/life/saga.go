@@ -36,7 +36,7 @@ func newSaga(ctx context.Context, on *servers, _ settings) (contender, error) {
 		},
 		Compensate: func(context.Context, saga.Key, sagaRequest, *struct{}) error { return nil }, // a failed saga ends the benchmark
 	}
-	executor, err := saga.New(saga.Config{Defaults: recommended, Pool: on.writers, Durable: true, Actions: saga.Actions{bill}, Logger: errorLog})
+	executor, err := saga.New(saga.Config{Pool: on.writers, Actions: saga.Actions{bill}, Logger: errorLog})
 	if err != nil {
 		return contender{}, err
 	}
