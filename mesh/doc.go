@@ -1,7 +1,7 @@
 // Package mesh declares events and delivers them to handlers, at least once. Package [jetmesh/outbox] writes them in a
 // Postgres transaction, and package [jetmesh/outbox/service] runs the handlers.
 //
-// Most services need only these ten names:
+// Most services need only these nine names:
 //
 //   - [Topic] declares an event type and its payload.
 //   - [Event] is what you publish. [Topic.New] makes one, and [event.Event] lists its fields.
@@ -12,7 +12,6 @@
 //   - [Subscription] is what Handle returns. Its fields set retries, concurrency and order.
 //   - [Permanent] marks a handler's error as not worth a retry.
 //   - [Postpone] makes an event wait without counting an attempt.
-//   - [Defaults] gives safe values to the settings that you leave zero. Set it in every new program.
 //
 // This code publishes an event and runs two subscribers:
 //
@@ -24,8 +23,7 @@
 //		return err
 //	})
 //
-//	defaults := mesh.Defaults{Release: "0.8"}
-//	err = service.Run(ctx, service.Config{Defaults: defaults, DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
+//	err = service.Run(ctx, service.Config{DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
 //		outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward), // once, in a transaction
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})

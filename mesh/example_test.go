@@ -51,7 +51,7 @@ func ExampleNew() {
 		log.Fatal(err)
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+	m, err := mesh.New(nc, mesh.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -25,8 +25,7 @@
 //		return err
 //	})
 //
-//	defaults := mesh.Defaults{Release: "0.8"}
-//	err = service.Run(ctx, service.Config{Defaults: defaults, DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
+//	err = service.Run(ctx, service.Config{DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
 //		outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward), // once, in a transaction
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})

@@ -23,7 +23,7 @@ func exampleServers() (db *pgxpool.Pool, nc *nats.Conn, stop func()) {
 	natsURL, stopNATS := natstest.ForExample()
 	nc = must(mesh.Connect(natsURL))
 	db, drop := exampleOutbox()
-	m := must(mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}}))
+	m := must(mesh.New(nc, mesh.Config{}))
 	check(m.ApplyTopology(ctx, meshtest.Topology))
 	relay := must(outbox.NewRelay(db, m, outbox.RelayConfig{}))
 	var running sync.WaitGroup

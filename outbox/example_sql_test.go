@@ -33,7 +33,7 @@ func ExampleNewSQL() {
 		log.Fatal(err)
 	}
 
-	m, err := mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+	m, err := mesh.New(nc, mesh.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -44,8 +44,7 @@ func Example() {
 		_, err := tx.Exec(ctx, `insert into points values ($1)`, d.Data.Cents/100)
 		return err
 	})
-	defaults := mesh.Defaults{Release: "0.8"}
-	err = service.Run(ctx, service.Config{Defaults: defaults, DB: db, NATSURL: nc.ConnectedUrl(), Subscriptions: []mesh.Subscription{loyalty}})
+	err = service.Run(ctx, service.Config{DB: db, NATSURL: nc.ConnectedUrl(), Subscriptions: []mesh.Subscription{loyalty}})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -62,7 +61,7 @@ func Example() {
 func ExampleOperator() {
 	db, nc, stop := exampleServers()
 	defer stop()
-	m, err := mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+	m, err := mesh.New(nc, mesh.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 // Package embedded runs a whole mesh inside one service, with Postgres as the only server.
 //
-//	defaults := mesh.Defaults{Release: "0.8"}
-//	err := embedded.Run(ctx, embedded.Config{Defaults: defaults, DB: pool, Dir: "/var/lib/shop", Subscriptions: subs})
+//	err := embedded.Run(ctx, embedded.Config{DB: pool, Dir: "/var/lib/shop", Subscriptions: subs})
 //
 // [Run] migrates the outbox, starts a NATS server in a folder, and runs the relay, the handlers and the console.
 //

@@ -30,8 +30,7 @@ func ExampleRun() {
 		fmt.Println("thank you for order", d.AggregateID)
 		return nil
 	})
-	defaults := mesh.Defaults{Release: "0.8"}
-	if err := embedded.Run(ctx, embedded.Config{Defaults: defaults, DB: db, Dir: "data", Subscriptions: []mesh.Subscription{mail}}); err != nil {
+	if err := embedded.Run(ctx, embedded.Config{DB: db, Dir: "data", Subscriptions: []mesh.Subscription{mail}}); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -45,7 +45,7 @@ func main() {
 	go func() { must(0, s.Run(ctx)) }()
 
 	id := rand.Text()[:8]
-	m := must(mesh.New(must(mesh.Connect(os.Getenv("JETMESH_NATS_URL"))), mesh.Config{Defaults: shop.Defaults}))
+	m := must(mesh.New(must(mesh.Connect(os.Getenv("JETMESH_NATS_URL"))), mesh.Config{}))
 	m.Handle(mesh.Handle(mesh.Route[shop.Order]{Consumer: "shipping", Type: "checkout.order-placed"}, func(_ context.Context, d mesh.Delivery[shop.Order]) error {
 		fmt.Println("shipping", d.Data.Count, d.Data.Item)
 		if d.Data.ID == id+"-ada" {

@@ -53,8 +53,7 @@ func RunRefunds(ctx context.Context, natsURL string, refund func(ctx context.Con
 		return x.Run(ctx)
 	}
 	return service.Run(ctx, service.Config{
-		Defaults: Defaults,
-		NATSURL:  natsURL,
-		Workers:  []func(context.Context, *mesh.Mesh) error{execute},
+		NATSURL: natsURL,
+		Workers: []func(context.Context, *mesh.Mesh) error{execute},
 	})
 }

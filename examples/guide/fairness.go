@@ -16,4 +16,4 @@ func PublishFor(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, o Ord
 	return err
 }
 
-var TenantDefaults = mesh.Defaults{Release: "0.8", Tenant: "tenant"}
+var TenantDefaults = mesh.Defaults{Tenant: "tenant"}

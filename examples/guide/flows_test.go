@@ -92,7 +92,7 @@ func TestCardIsRefundedAlthoughTheGatewayLostItsAnswer(t *testing.T) {
 func (s shop) deploy(def flow.Definition[Visit]) (stop func()) {
 	s.t.Helper()
 	subs := []mesh.Subscription{flow.New(s.box, def).Subscription()}
-	process, err := service.New(service.Config{Defaults: Defaults, DB: s.Pool, NATSURL: s.NATSURL, Subscriptions: subs, Logger: s.Logger})
+	process, err := service.New(service.Config{DB: s.Pool, NATSURL: s.NATSURL, Subscriptions: subs, Logger: s.Logger})
 	s.check(err)
 	ctx, cancel := context.WithCancel(s.t.Context())
 	stopped := make(chan error, 1)

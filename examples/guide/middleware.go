@@ -32,7 +32,6 @@ func ReportErrors(ctx context.Context, d mesh.Delivery[[]byte], next func(contex
 
 func RunWithMiddleware(ctx context.Context, subs []mesh.Subscription) error {
 	return service.Run(ctx, service.Config{
-		Defaults:      Defaults,
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: subs,
 		Middleware:    []mesh.Middleware{ReportErrors},

@@ -31,7 +31,7 @@ type shop struct {
 
 func newShop(t *testing.T) shop {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	return shop{env, t, outbox.New(env.Pool)}
 }
 
@@ -175,7 +175,7 @@ func TestRevenueHasTheOrderAfterTheWait(t *testing.T) {
 }
 
 func TestRunHandlesEventsUntilItsContextEnds(t *testing.T) {
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	s := shop{env, t, outbox.New(env.Pool)}
 	t.Setenv("JETMESH_DATABASE_URL", env.DatabaseURL)
 	t.Setenv("JETMESH_NATS_URL", env.NATSURL)

@@ -32,7 +32,7 @@ type market struct{ shop }
 
 func newMarket(t *testing.T) market {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults, FailOnAdvice: true})
+	env := outboxtest.New(t, outboxtest.Config{FailOnAdvice: true})
 	m := market{shop{env, t, outbox.New(env.Pool)}}
 	m.exec(JobTables + ";" + SellerTables + `; insert into sellers values ('ada'), ('bob'), ('cy')`)
 	m.Handle(Marketplace(m.box)...)

@@ -16,8 +16,6 @@ import (
 	"jetmesh/outbox/service"
 )
 
-var Defaults = mesh.Defaults{Release: "0.8"}
-
 func Run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -30,7 +28,6 @@ func Run(ctx context.Context) error {
 
 	box := outbox.New(db)
 	return service.Run(ctx, service.Config{
-		Defaults:      Defaults,
 		DB:            db,
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: []mesh.Subscription{Loyalty(box)},
@@ -49,7 +46,6 @@ func RunWithProbes(ctx context.Context, cfg service.Config, mux *http.ServeMux) 
 
 func RunWithoutPool(ctx context.Context, subs []mesh.Subscription) error {
 	return service.Run(ctx, service.Config{
-		Defaults:      Defaults,
 		DatabaseURL:   os.Getenv("JETMESH_DATABASE_URL"),
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: subs,
@@ -57,5 +53,5 @@ func RunWithoutPool(ctx context.Context, subs []mesh.Subscription) error {
 }
 
 func RunAlone(ctx context.Context, db *pgxpool.Pool, subs []mesh.Subscription) error {
-	return embedded.Run(ctx, embedded.Config{Defaults: Defaults, DB: db, Dir: "/var/lib/shop", Subscriptions: subs})
+	return embedded.Run(ctx, embedded.Config{DB: db, Dir: "/var/lib/shop", Subscriptions: subs})
 }

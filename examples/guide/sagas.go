@@ -41,7 +41,7 @@ func NewExecutor(db *pgxpool.Pool, cards Cards) (*saga.Executor, error) {
 			return cards.Refund(ctx, key.String())
 		},
 	}
-	return saga.New(saga.Config{Defaults: Defaults, Pool: db, Service: "shop", Actions: saga.Actions{charge}})
+	return saga.New(saga.Config{Pool: db, Service: "shop", Actions: saga.Actions{charge}})
 }
 
 func (s *Sale) Pay(cents int64) { s.Require(Charge{Cents: cents}) }

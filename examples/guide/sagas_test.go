@@ -10,7 +10,7 @@ import (
 
 func TestSaleThatCannotBeStoredIsRefunded(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults, FailOnAdvice: true})
+	env := outboxtest.New(t, outboxtest.Config{FailOnAdvice: true})
 	provider := new(cards)
 	x, err := NewExecutor(env.Pool, provider)
 	if err != nil {

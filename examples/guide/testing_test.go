@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { outboxtest.Main(m, outboxtest.SQL(Tables)) }
 
 func TestOrderEarnsPoints(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	box := outbox.New(env.Pool)
 	env.Handle(Loyalty(box))
 
@@ -36,7 +36,7 @@ func TestOrderEarnsPoints(t *testing.T) {
 
 func TestBadAddressIsNotRetried(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	env.Handle(Labels(func(context.Context, string, Order) error { return ErrBadAddress }))
 	env.Settle() // starts the subscriber
 
@@ -48,7 +48,7 @@ func TestBadAddressIsNotRetried(t *testing.T) {
 
 func TestOrderIsRefundedIfNothingShips(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: Defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	flows := sagatest.RunFlows(t, env, Fulfilment(outbox.New(env.Pool)))
 
 	flows.Start("O-1", Purchase{Cents: 4200})

@@ -55,6 +55,5 @@ func run() error {
 		stop() // Run finishes this event, then returns
 		return nil
 	})
-	defaults := mesh.Defaults{Release: "0.8"} // retries for 23 hours, a timeout of 30 s, and handlers that fit the pool
-	return service.Run(ctx, service.Config{Defaults: defaults, DB: db, NATSURL: natsURL, Subscriptions: []mesh.Subscription{hello}})
+	return service.Run(ctx, service.Config{DB: db, NATSURL: natsURL, Subscriptions: []mesh.Subscription{hello}})
 }

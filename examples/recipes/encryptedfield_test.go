@@ -39,7 +39,7 @@ func (s *keyStore) Key(_ context.Context, id string) ([]byte, error) {
 
 func TestEncryptedFieldOutlastsARotationAndATimeout(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	keys := new(keyStore)
 	topic := encryptedfield.CustomerRegistered(keys)
 	ids := map[string]string{}

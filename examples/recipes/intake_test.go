@@ -25,7 +25,7 @@ func (m unacked) Ack() error { return m.Nak() }
 
 func TestForeignMessageIsTakenInOnce(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	js, err := jetstream.New(env.Mesh.Conn())
 	check(t, err)
 	take := intake.FromNATS(t.Context(), env.Outbox)
@@ -76,7 +76,7 @@ func TestForeignMessageIsTakenInOnce(t *testing.T) {
 
 func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	const secret = "whsec_YW4gZXhhbXBsZSBrZXksIG5vdCBhIHNlY3JldC4uLi4="
 	kind := "payment.made"
 	post := func(id, body string, want int) {

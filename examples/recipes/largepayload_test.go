@@ -18,7 +18,7 @@ import (
 
 func TestDocumentLastsAsLongAsItsEvent(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	exec(t, env.Pool, largepayload.Table)
 	document := make([]byte, 3<<20)
 	rand.Read(document)

@@ -44,8 +44,6 @@ var recipes = map[string]func(*pgxpool.Pool) (shop, error){
 	"protobuf": func(pool *pgxpool.Pool) (shop, error) { return withprotobuf.New(pool), nil },
 }
 
-var defaults = mesh.Defaults{Release: "0.8"}
-
 func main() {
 	databaseURL, natsURL := os.Getenv("JETMESH_DATABASE_URL"), os.Getenv("JETMESH_NATS_URL")
 	if len(os.Args) != 2 || recipes[os.Args[1]] == nil || databaseURL == "" || natsURL == "" {
@@ -86,7 +84,7 @@ func run(ctx context.Context, recipe, databaseURL, natsURL string) (points int64
 	go func() {
 		loyalty := shop.Loyalty()
 		loyalty.Concurrency = 2 // the defaults cannot see the size of an ORM's pool, which may be only 4
-		err := service.Run(serving, service.Config{Defaults: defaults, DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}})
+		err := service.Run(serving, service.Config{DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}})
 		stop()
 		stopped <- err
 	}()

@@ -25,7 +25,7 @@ func TestRecipes(t *testing.T) {
 	for name, open := range recipes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+			env := outboxtest.New(t, outboxtest.Config{})
 			shop, err := open(env.Pool)
 			check(t, err)
 			expect := func(when string, orders, events, points int) {
@@ -94,7 +94,7 @@ func TestRecipes(t *testing.T) {
 // A reader tries one recipe after the other on the same servers.
 func TestCommandRunsEachRecipe(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+	env := outboxtest.New(t, outboxtest.Config{})
 	env.Settle() // starts a relay, as `jetmesh dev` does
 	ctx, cancel := context.WithTimeout(t.Context(), 2*env.Timeout)
 	defer cancel()

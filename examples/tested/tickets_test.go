@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { outboxtest.Main(m, outboxtest.SQL(Tables)) }
 
 func TestMailIsExhaustedWhileItsServerIsDown(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.7"}})
+	env := outboxtest.New(t, outboxtest.Config{})
 	env.Handle(Mail(func(Ticket) error { return errors.New("connection refused") }))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "ticket.sold", Payload: []byte(`{"seat":"A1"}`)})
 	env.Settle()
@@ -26,7 +26,7 @@ func TestMailIsExhaustedWhileItsServerIsDown(t *testing.T) {
 
 func TestSecondBuyerOfASeatIsRefundedAndGetsNoMail(t *testing.T) {
 	t.Parallel()
-	env, bank := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.7"}}), new(fakeBank)
+	env, bank := outboxtest.New(t, outboxtest.Config{}), new(fakeBank)
 	env.Handle(Mail(func(Ticket) error { return nil }))
 	sagas := sagatest.New(t, env, saga.Config{Actions: Actions(bank)})
 

@@ -3,7 +3,7 @@
 //	func TestMain(m *testing.M) { outboxtest.Main(m) }
 //
 //	func TestReceipt(t *testing.T) {
-//		env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+//		env := outboxtest.New(t, outboxtest.Config{})
 //		env.Handle(mesh.Handle(OrderPlaced.For("mail"), sendReceipt))
 //		id := env.Write(OrderPlaced.For("mail").New(order.ID, order))
 //		env.Settle()

@@ -15,7 +15,7 @@ var t *testing.T
 
 // An event is exhausted while the mail server is down, and handled after a replay. The package's TestMain calls [Main].
 func ExampleNew() {
-	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+	env := outboxtest.New(t, outboxtest.Config{})
 	up := make(chan struct{})
 	env.Handle(mesh.Handle(mesh.RawRoute("mail", "order.placed"), func(context.Context, mesh.Delivery[[]byte]) error {
 		select {
@@ -40,7 +40,7 @@ func ExamplePublish() {
 	type Order struct{ Cents int }
 	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
-	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+	env := outboxtest.New(t, outboxtest.Config{})
 	env.Handle(mesh.Handle(orderPlaced.Subscriber("search", mesh.FromOldest), func(context.Context, mesh.Delivery[Order]) error {
 		return nil
 	}))
@@ -51,7 +51,7 @@ func ExamplePublish() {
 
 // Tomorrow's reminder is handled without waiting a day.
 func ExampleEnv_Advance() {
-	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.8"}})
+	env := outboxtest.New(t, outboxtest.Config{})
 	env.Handle(mesh.Handle(mesh.RawRoute("mail", "cart.abandoned"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "cart.abandoned", Payload: []byte(`{}`), NotBefore: time.Now().Add(24 * time.Hour)})
 	env.Advance(25 * time.Hour)

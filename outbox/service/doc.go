@@ -1,10 +1,9 @@
 // Package service runs a service's side of the mesh with one call: its handlers and, if asked, the relay of its outbox.
 //
-// Most services need only these ten names:
+// Most services need only these nine names:
 //
 //   - [Run] runs the service until its context ends.
-//   - [Config] holds the settings. The next six names are its fields.
-//   - Defaults gives safe values to the settings that you leave zero. Set it in every new program.
+//   - [Config] holds the settings. The next five names are its fields.
 //   - DB is the database with the outbox.
 //   - NATSURL is the address of NATS.
 //   - Subscriptions are your handlers. Make them with [outbox.Handle] or [mesh.Handle].
@@ -15,8 +14,7 @@
 //
 // This code runs the handlers and the relay:
 //
-//	defaults := mesh.Defaults{Release: "0.8"}
-//	err := service.Run(ctx, service.Config{Defaults: defaults, DB: pool, NATSURL: url, Relay: true, Subscriptions: subs})
+//	err := service.Run(ctx, service.Config{DB: pool, NATSURL: url, Relay: true, Subscriptions: subs})
 //
 // [Run] connects to NATS, and connects again if a connection is closed. When ctx ends it stops in the order in which
 // events flow: the handlers finish, the relay settles their rows, and then the relay stops.

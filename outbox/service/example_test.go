@@ -34,7 +34,6 @@ func ExampleRun() {
 	}
 	defer db.Close()
 	err = service.Run(ctx, service.Config{
-		Defaults:      mesh.Defaults{Release: "0.8"},
 		DB:            db,
 		NATSURL:       os.Getenv("NATS_URL"),
 		RelayNATSURL:  os.Getenv("RELAY_NATS_URL"),
@@ -48,7 +47,7 @@ func ExampleRun() {
 
 func ExampleService_Handler() {
 	var db *pgxpool.Pool // your pool
-	s, err := service.New(service.Config{Defaults: mesh.Defaults{Release: "0.8"}, DB: db, NATSURL: os.Getenv("NATS_URL"), Relay: true})
+	s, err := service.New(service.Config{DB: db, NATSURL: os.Getenv("NATS_URL"), Relay: true})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -10,12 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/mesh"
 	"jetmesh/saga"
 )
-
-// Defaults are shared by the shop's sagas and handlers.
-var Defaults = mesh.Defaults{Release: "0.8"}
 
 // Services are the base URLs of those that the shop calls.
 type Services struct{ Stock, Cards, Shipping string }
@@ -33,7 +29,7 @@ func Prepare(ctx context.Context, db *pgxpool.Pool) error {
 
 // New makes a shop on a database that is prepared and migrated. The zero value of relay will do.
 func New(db *pgxpool.Pool, at Services, relay saga.RelayConfig) (*Shop, error) {
-	x, err := saga.New(saga.Config{Defaults: Defaults, Pool: db, Service: "shop", Actions: actions(at), Relay: relay, Logger: relay.Logger})
+	x, err := saga.New(saga.Config{Pool: db, Service: "shop", Actions: actions(at), Relay: relay, Logger: relay.Logger})
 	return &Shop{x}, err
 }
 

@@ -13,7 +13,7 @@ func Mesh() (m *mesh.Mesh, stop func()) {
 	url, stopServer := natstest.ForExample()
 	nc, err := mesh.Connect(url)
 	if err == nil {
-		m, err = mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}, CreateStreams: true})
+		m, err = mesh.New(nc, mesh.Config{CreateStreams: true})
 	}
 	if err == nil {
 		err = m.EnsureTopology(context.Background())
