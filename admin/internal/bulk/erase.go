@@ -19,7 +19,8 @@ func (s *Handlers) EraseAggregate(ctx context.Context, r handler.In[handler.None
 	if err := probe.Validate(); err != nil {
 		return handler.Out{}, err
 	}
-	missing, err := erase.Request{DB: s.DB, Schema: s.Schema}.MissingGrants(ctx)
+	request := erase.Request{DB: s.DB, Schema: s.Schema}
+	missing, err := request.MissingGrants(ctx)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -32,6 +33,11 @@ func (s *Handlers) EraseAggregate(ctx context.Context, r handler.In[handler.None
 		Erasure: &client.Erasure{AggregateType: b.AggregateType, AggregateId: b.AggregateId, SkipUnfinished: b.SkipUnfinished, DryRun: b.DryRun}}
 	if b.DryRun {
 		doc.Selection += " (dry run)"
+	}
+	if b.SkipUnfinished {
+		if doc.Cutoff, err = request.ReadCutoff(ctx, b.AggregateType, b.AggregateId); err != nil {
+			return handler.Out{}, err
+		}
 	}
 	out, err := s.Start(ctx, doc, Options{}, jobs.FixedSelection([]jobs.Target{{ID: aggregate}}))
 	if err == nil {

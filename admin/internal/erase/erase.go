@@ -90,6 +90,9 @@ type erasure struct {
 	// The ids of the aggregate's events in NATS, from spared sources and from the others.
 	sparedIDs, sentIDs map[string]bool
 
+	cutoff      *Cutoff         // nil if all unfinished work may be skipped
+	storedLater map[string]bool // see noteStored
+
 	hasPublished bool // the aggregate has published events, erased or not
 }
 
@@ -99,7 +102,12 @@ type finder func(context.Context) (steps []func() error, err error)
 
 // Erase erases an aggregate. After an error, the report says which places are incomplete, and it is safe to call Erase
 // again.
-func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (report Report, err error) {
+func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (Report, error) {
+	return e.EraseUpTo(ctx, aggregateType, aggregateID, nil)
+}
+
+// EraseUpTo is like Erase, but returns [ErrNewerWork] rather than skip work that came after a cutoff.
+func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID string, cutoff *Cutoff) (report Report, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
 	if e.DB == nil || e.Mesh == nil {
 		return report, errors.New("admin: an Eraser needs DB and Mesh")
@@ -108,7 +116,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
 		return report, err
 	}
-	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID,
+	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID, cutoff: cutoff, storedLater: map[string]bool{},
 		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{},
 		waitingFor: map[string]bool{}, sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
@@ -161,6 +169,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	case x.wouldSkipForOriginal():
 		return report, errOfOriginal
 	}
+	if err := x.refuseNewerWork(ctx); err != nil {
+		return report, err
+	}
 	log, entry := audit.NewLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun,
 		Outbox: outboxname.Lookup(ctx, e.Mesh.JetStream(), e.Mesh.Names, map[string]string{x.outbox.Current(): own.Name})[x.outbox.Current()]}
@@ -168,7 +179,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return Report{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = audit.OutcomeOK
-	if err = erasePlaces(inLog, logSteps, 0, stopRecurring(ctx, places, found, allSteps)); err == nil {
+	if err = erasePlaces(inLog, logSteps, 0, x.stopRecurring(ctx, places, found, allSteps)); err == nil {
 		err = x.searchAgainIfCopied(ctx, others, steps)
 	}
 	// Places that are searched by id come next. Once a scheduled event or a message is deleted, a second run could no

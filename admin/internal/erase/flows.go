@@ -37,6 +37,7 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 			x.addEvent(f.ID, "")
 			if !f.Erased && !f.State.Finished() {
 				x.addUnfinished(f.ID, "flow "+f.Definition)
+				x.noteStored(f.ID, f.StartedAt)
 			}
 			if !f.Erased {
 				steps = append(steps, func() error { return x.eraseFlow(ctx, store, f.ID) })

@@ -108,5 +108,8 @@ func (x *erasure) searchAgainIfCopied(ctx context.Context, reports []placeReport
 	newReports, newSteps, err := search(ctx, slices.Concat(x.places()))
 	copy(reports, newReports)
 	copy(steps, newSteps)
-	return err
+	if err != nil {
+		return err
+	}
+	return x.refuseNewerWork(ctx)
 }

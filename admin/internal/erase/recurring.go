@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"jetmesh/internal/pg/anydriver"
 )
@@ -18,19 +19,25 @@ delete from {{schema}}.recurring where name = $1 and not exists (select from emp
 
 // recurring removes the aggregate's recurring events. One from code returns while a process declares it.
 func (x *erasure) recurring(ctx context.Context) (steps []func() error, err error) {
-	var names []string
-	rows, err := x.db().Query(ctx, x.Schema.SQL(`select name from {{schema}}.recurring`+whereAggregate), x.aggregateType, x.aggregateID)
+	type schedule struct {
+		Name  string
+		SetAt pgtype.Timestamptz // null for one from code
+	}
+	var list []schedule
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select name, case when version is null then changed_at end from {{schema}}.recurring`+whereAggregate),
+		x.aggregateType, x.aggregateID)
 	if err == nil {
-		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[schedule])
 	}
 	if anydriver.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		x.recipients["recurring events: the database user may not read them; erase again as the schema's owner"] = true
 		return nil, nil
 	}
-	for _, name := range names {
-		x.addUnfinished(name, "recurring event "+name)
+	for _, s := range list {
+		x.addUnfinished(s.Name, "recurring event "+s.Name)
+		x.noteStored(s.Name, s.SetAt.Time)
 		steps = append(steps, func() error {
-			_, err := x.db().Exec(ctx, x.Schema.SQL(removeRecurring), name)
+			_, err := x.db().Exec(ctx, x.Schema.SQL(removeRecurring), s.Name)
 			return err
 		})
 	}
@@ -39,7 +46,7 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 
 // stopRecurring erases the first of the places, the recurring events. If there were any, it repeats the search of all
 // others, because they may have made an event since.
-func stopRecurring(ctx context.Context, places []place, reports []placeReport, steps [][]func() error) error {
+func (x *erasure) stopRecurring(ctx context.Context, places []place, reports []placeReport, steps [][]func() error) error {
 	if err := erasePlaces(reports[:1], steps[:1], 0, nil); err != nil || len(steps[0]) == 0 {
 		return err
 	}
@@ -47,5 +54,8 @@ func stopRecurring(ctx context.Context, places []place, reports []placeReport, s
 	steps[0] = nil
 	copy(reports[1:], newReports)
 	copy(steps[1:], newSteps)
-	return err
+	if err != nil {
+		return err
+	}
+	return x.refuseNewerWork(ctx)
 }

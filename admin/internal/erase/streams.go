@@ -70,6 +70,7 @@ func (x *erasure) messages(stream string) finder {
 				return nil
 			}
 			x.addEvent(e.ID, e.Consumer)
+			x.noteStored(e.ID, msg.Time)
 			switch stream {
 			case x.Mesh.Names.EventsStream():
 				x.findAwaiting(&e, msg)
@@ -147,6 +148,7 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 		x.addEvent(id, "")
 		if c.SettledAt.IsZero() {
 			x.addUnfinished(id, "executor "+c.Consumer)
+			x.noteStored(id, c.CreatedAt)
 		}
 		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/erase"
 	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
@@ -50,6 +51,7 @@ type Job struct {
 	FailingSince  time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
 
 	Erasure *client.Erasure `json:"erasure,omitempty"` // what an erasure erases, and in the end its report
+	Cutoff  *erase.Cutoff   `json:"cutoff,omitempty"`  // limits the work that an erasure may skip
 
 	// Subscribers is the scope of the permission with which the job was started. Without it, the rest of the team does not
 	// see the job.

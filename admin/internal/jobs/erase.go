@@ -16,7 +16,7 @@ import (
 const maxUnfinishedListed = 1000
 
 // erase runs a job of the kind erase-aggregate, whose only target is the aggregate. It retries through outages. It has
-// no time limit, because it reads every stream; a process that takes the job over starts again.
+// no time limit, because it reads every stream; a process that takes the job over starts again, up to the same cutoff.
 func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest []Target, err error) {
 	w.mu.Lock()
 	doc := w.doc
@@ -37,11 +37,12 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 			rest = []Target{target}
 			return nil
 		}
-		report, failure = request.Erase(ctx, e.AggregateType, e.AggregateId)
+		report, failure = request.EraseUpTo(ctx, e.AggregateType, e.AggregateId, doc.Cutoff)
 		if failure == nil {
 			report.NotReached, failure = request.AppendKeptSamples(ctx, report.NotReached)
 		}
-		if failure == nil || errors.Is(failure, erase.ErrUnfinished) || errors.Is(failure, outbox.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
+		unfinished := errors.Is(failure, erase.ErrUnfinished) || errors.Is(failure, erase.ErrNewerWork)
+		if failure == nil || unfinished || errors.Is(failure, outbox.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
 			return nil
 		}
 		if isPermanent(failure) {
