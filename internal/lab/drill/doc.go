@@ -13,8 +13,8 @@
 // consumer's events fail until a bulk job replays them, and each admin server runs such jobs throughout. Subscriptions
 // are paused now and then.
 //
-// Two of the three handler processes, and the reference application's handlers, have the newest mesh.Defaults with a
-// Tenant, and a pool of four connections. The third has neither, as during a deploy. All shorten their backoff and their
+// Two of the three handler processes, and the reference application's handlers, have a Tenant and a pool of four
+// connections. The third has neither, and sets its own MaxAttempts and Timeout. All shorten their backoff and their
 // waits after a crash, so that work ends within the drill.
 //
 // Both databases also publish events of two types. Subscribers with ordered transactional handlers join at seeded times, and in
@@ -38,7 +38,7 @@
 // # Going back in time
 //
 // The oracle assumes that no committed event vanishes. So each [Rewind] has a small mesh of its own, on the same NATS: a
-// shop that numbers its orders from a sequence, and a ledger with three transactional subscribers. One of the two
+// shop that numbers its orders from a sequence, and a ledger with two transactional subscribers. One of the two
 // databases goes back while everything runs, and the drill then acts as the operator. See rewind.go and rewindrules.go.
 //
 // After a Failover, the drill runs `jetmesh recover` once the product says that a subscription waits. See operator.go.

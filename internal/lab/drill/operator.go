@@ -116,5 +116,4 @@ type vanishedEvent struct {
 
 type clash struct {
 	Subscription, EventID string
-	DeadLetter            int64 // 0 if the event itself is exhausted
 }

@@ -116,8 +116,8 @@ var (
 	platforms = []string{"platform-1", "platform-2"}
 )
 
-// handlerWithoutDefaults runs beside the other handlers, as the replaced program does during a deploy that adds them.
-const handlerWithoutDefaults = "handler-3"
+// handlerWithOwnLimits runs beside the other handlers, as during a deploy that removes its settings.
+const handlerWithOwnLimits = "handler-3"
 
 // databaseOf names the database of a process.
 func databaseOf(process string) string {

@@ -78,11 +78,6 @@ func (s *shop) rewind(ctx context.Context, f Fault) (e rewindEvidence, err error
 		if err := s.runClashes(ctx, clashes); err != nil {
 			return e, err
 		}
-		// A dead letter has no row to wait for. The rules report an effect that stays missing.
-		_ = pollUntil(ctx, "the clashes have run", func() (bool, error) {
-			effects, err := s.effects(ctx)
-			return len(effects) >= len(e.Open.Effects)+len(clashes), err
-		})
 		if e.End, err = s.review(ctx); err != nil {
 			return e, err
 		}
@@ -171,7 +166,7 @@ func (s *shop) awaitNewOrders(ctx context.Context) error {
 	if err := pollUntil(ctx, "the shop has new ids", func() (bool, error) { return s.lastOrder().ID > highest, nil }); err != nil {
 		return err
 	}
-	return s.awaitEffects(ctx, s.lastOrder().Serial+ordersAfterLoss, unorderedBooks, olderBooks)
+	return s.awaitEffects(ctx, s.lastOrder().Serial+ordersAfterLoss, unorderedBooks)
 }
 
 // awaitAlarm runs doctor until it names the loss. It returns what doctor has failed to name.
@@ -226,12 +221,7 @@ func (s *shop) runClashes(ctx context.Context, clashes []clash) error {
 	defer api.Close()
 	action := client.ReplayAction{Reason: "a new order under an old id"}
 	for _, c := range clashes {
-		if c.DeadLetter == 0 {
-			_, err = api.ReplayEvent(ctx, c.EventID, action)
-		} else {
-			_, err = api.ReplayDeadLetter(ctx, c.DeadLetter, action)
-		}
-		if err != nil {
+		if _, err := api.ReplayEvent(ctx, c.EventID, action); err != nil {
 			return fmt.Errorf("drill: run the clash of event %s at %s: %w", c.EventID, c.Subscription, err)
 		}
 	}

@@ -53,7 +53,7 @@ func TestRewindRulesFindEachViolation(t *testing.T) {
 		{"a silent drop", "rewind-once", func(e *rewindEvidence) { e.Open.Shop.Clashes, e.End.Effects = nil, e.Open.Effects }},
 		{"a clash that does not run", "rewind-once", func(e *rewindEvidence) { e.End.Effects = e.Open.Effects }},
 		{"a clash that had run", "rewind-once", func(e *rewindEvidence) { e.Open.Effects = e.End.Effects }},
-		{"a second effect", "rewind-once", func(e *rewindEvidence) { e.End.Effects = append(e.End.Effects, shopEffect{olderBooks, 2}) }},
+		{"a second effect", "rewind-once", func(e *rewindEvidence) { e.End.Effects = append(e.End.Effects, shopEffect{unorderedBooks, 2}) }},
 		{"open events", "rewind-once", func(e *rewindEvidence) { e.Open.Unsettled = errors.New("not settled") }},
 		{"a clash that stays", "rewind-clash", func(e *rewindEvidence) { e.End.Shop.Clashes = e.Open.Shop.Clashes }},
 		{"a clash that the ledger omits", "rewind-clash", func(e *rewindEvidence) { e.Open.Ledger.Clashes = nil }},
@@ -61,7 +61,7 @@ func TestRewindRulesFindEachViolation(t *testing.T) {
 		{"an unlisted lost order", "rewind-vanished", func(e *rewindEvidence) { e.Repair.Vanished.Events = e.Repair.Vanished.Events[1:] }},
 		{"a reuse that counts as a repeat", "rewind-vanished", func(e *rewindEvidence) { e.Repair.Vanished.Events[0].WrittenAgain = true }},
 		{"a kept order that is listed", "rewind-vanished", func(e *rewindEvidence) {
-			e.Repair.Vanished.Events = append(e.Repair.Vanished.Events, vanishedEvent{EventID: olderBooks + "1"})
+			e.Repair.Vanished.Events = append(e.Repair.Vanished.Events, vanishedEvent{EventID: unorderedBooks + "1"})
 		}},
 		{"disorder", "rewind-order", reverse},
 		{"disorder after a mere doubt", "", func(e *rewindEvidence) {

@@ -35,12 +35,11 @@ const (
 
 // The shop's subscribers. All are transactional, and write to ledgerDB.
 const (
-	orderedBooks   = "books-ordered"   // has the newest defaults
-	unorderedBooks = "books-unordered" // has the newest defaults
-	olderBooks     = "books-older"     // unordered and without defaults, so its clashes become dead letters
+	orderedBooks   = "books-ordered"
+	unorderedBooks = "books-unordered"
 )
 
-var shopSubscribers = []string{orderedBooks, unorderedBooks, olderBooks}
+var shopSubscribers = []string{orderedBooks, unorderedBooks}
 
 const (
 	orderInterval    = 100 * time.Millisecond
@@ -126,12 +125,7 @@ func (s *shop) open(ctx context.Context) (err error) {
 		"--max-bytes", fmt.Sprint(topology.MaxBytes), "--replicas", fmt.Sprint(s.replicas),
 	}, s.terminal(shopDB).env)
 	s.onClose(func() { _ = s.relay.stop(syscall.SIGKILL) })
-	return errors.Join(
-		s.relay.start(),
-		s.startService(ctx, "newest", mesh.Defaults{}, orderedBooks, unorderedBooks),
-		s.startService(ctx, "older", mesh.Defaults{}, olderBooks),
-		s.startWriter(ctx),
-	)
+	return errors.Join(s.relay.start(), s.startService(ctx), s.startWriter(ctx))
 }
 
 func (s *shop) onClose(cleanup func()) { s.cleanups = append(s.cleanups, cleanup) }
@@ -211,8 +205,9 @@ func (s *shop) background(ctx context.Context, run func(context.Context)) (stop 
 	return stop
 }
 
-// startService runs subscribers with a pool and a connection of their own, as a process would.
-func (s *shop) startService(ctx context.Context, name string, d mesh.Defaults, subscribers ...string) error {
+// startService runs the subscribers with a pool and a connection of their own, as a process would.
+func (s *shop) startService(ctx context.Context) error {
+	const name = "books"
 	log, err := os.Create(filepath.Join(s.dir, name+".log"))
 	if err != nil {
 		return err
@@ -222,11 +217,11 @@ func (s *shop) startService(ctx context.Context, name string, d mesh.Defaults, s
 	if err != nil {
 		return err
 	}
-	m, err := s.connect(mesh.Config{Defaults: d, Instance: name, Service: name, DrainTimeout: time.Second, Logger: zerolog.New(log).With().Timestamp().Logger()})
+	m, err := s.connect(mesh.Config{Instance: name, Service: name, DrainTimeout: time.Second, Logger: zerolog.New(log).With().Timestamp().Logger()})
 	if err != nil {
 		return err
 	}
-	for _, subscriber := range subscribers {
+	for _, subscriber := range shopSubscribers {
 		sub := outbox.Handle(outbox.New(pool), orderPlaced.Subscriber(subscriber, mesh.FromOldest), book)
 		sub.Ordered = subscriber == orderedBooks
 		sub.AckWait = 5 * time.Second
@@ -237,7 +232,7 @@ func (s *shop) startService(ctx context.Context, name string, d mesh.Defaults, s
 		if err := m.Run(ctx); ctx.Err() == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.failure = errors.Join(s.failure, fmt.Errorf("the shop's service %s ended by itself", name), err)
+			s.failure = errors.Join(s.failure, errors.New("the shop's service ended by itself"), err)
 		}
 	})
 	return nil

@@ -64,8 +64,8 @@ func (d *drill) startServing(worker string) error {
 		serve(name, "--roles", "webhook")
 	}
 	for _, name := range handlers {
-		hasDefaults := fmt.Sprint("-defaults=", name != handlerWithoutDefaults)
-		errs = append(errs, d.start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), hasDefaults,
+		ownLimits := fmt.Sprint("-own-limits=", name == handlerWithOwnLimits)
+		errs = append(errs, d.start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), ownLimits,
 			"-owner-file", d.ownerFile(), "-subscribers", d.dir))
 	}
 	return errors.Join(errs...)
@@ -80,7 +80,7 @@ func (d *drill) startWorkers(worker string) error {
 		errs = append(errs, d.start(name, worker, "-role", "writer", "-name", name, "-journal", d.journal(name), "-rate", rate, late))
 	}
 	for _, name := range platforms {
-		errs = append(errs, d.start(name, worker, "-role", "platform", "-name", name, "-journal", d.journal(name), "-defaults"))
+		errs = append(errs, d.start(name, worker, "-role", "platform", "-name", name, "-journal", d.journal(name)))
 	}
 	for _, name := range customers {
 		errs = append(errs, d.start(name, worker, "-role", "customers", "-name", name, "-journal", d.journal(name), "-rate", fmt.Sprint(d.cfg.Rate/customerRateDivisor)))

@@ -29,20 +29,18 @@ var commands = feature{
 		})},
 		{"replay-command {mark}", 1, onCommand(replayCommand)},
 	},
-	workers: func(_ *world, i *instance, m *mesh.Mesh) (workers []func(context.Context) error) {
+	workers: func(_ *world, i *instance, m *mesh.Mesh) []func(context.Context) error {
 		cfg := command.ExecutorConfig{DrainTimeout: 10 * time.Second, Backoff: mesh.Backoff{Cap: maxBackoff}}
-		if !i.settings.hasDefaults() {
+		if !i.settings.keepsDefaults() {
 			cfg.Timeout = handlerTimeout
 			cfg.ClaimTimeout = 30 * time.Second
 			cfg.RetryFor = 24 * time.Hour
-			m.Handle(command.Bridge(command.Commands{Mesh: m}))
-			workers = append(workers, command.Sweeper{Mesh: m, Logger: i.log}.Run)
 		}
 		x := command.NewExecutor(m, cfg)
 		x.Handle(command.On("refunds", "refund", func(ctx context.Context, d command.Delivery[payload]) error {
 			return i.perform(ctx, "executor", mesh.Delivery[payload]{Event: mesh.Event{ID: d.ID}, Data: d.Data}, nil)
 		}))
-		return append(workers, x.Run)
+		return []func(context.Context) error{x.Run}
 	},
 	repair: func(w *world) {
 		for _, c := range *stateOf[commandRecords](w) {

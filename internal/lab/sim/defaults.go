@@ -8,21 +8,20 @@ import (
 	"jetmesh/mesh"
 )
 
-// newestDefaults gives the service the setup of the guide: the newest Defaults with a Tenant, and a small pool. The
-// service then sets nothing that the defaults set, so their real values apply. Relays, admin servers and senders stand
-// for `jetmesh serve`, which has no Defaults.
-var newestDefaults = feature{
+// defaultSettings gives the service the setup of the guide: a small pool, mostly a Tenant, and no setting that has a
+// default. With defaults=no, the service sets its own MaxAttempts, Timeout and Concurrency, and has no Tenant.
+var defaultSettings = feature{
 	name: "defaults", usual: true,
-	settings: map[string]string{"defaults": "no yes yes yes yes yes yes yes yes yes", "shared-pool": "4 4 4 2 6"},
+	settings: map[string]string{"defaults": "no yes yes yes yes yes yes yes yes yes", "shared-pool": "4 4 4 2 6", "tenanted": "yes yes no"},
 	words:    map[string]string{"tenant": "_ a a b"},
 	safety: func(w *world, f *facts) {
-		if slices.ContainsFunc(f.runs, func(r run) bool { return r.settings.hasDefaults() }) {
+		if slices.ContainsFunc(f.runs, func(r run) bool { return r.settings.keepsDefaults() }) {
 			w.acted("defaults")
 		}
 	},
 }
 
-// adoption deploys the defaults, or rolls them back, in all processes or in one.
+// adoption removes the service's own settings, or brings them back, in all processes or in one.
 var adoption = feature{
 	name: "adoption", often: true, needs: []string{"defaults"},
 	words: map[string]string{"change": "defaults=yes defaults=no"},
@@ -50,10 +49,10 @@ const (
 	defaultRetryFor    = 23 * time.Hour
 )
 
-func (s settings) hasDefaults() bool { return s["defaults"] == "yes" }
+func (s settings) keepsDefaults() bool { return s["defaults"] == "yes" }
 
 func (s settings) defaults() mesh.Defaults {
-	if !s.hasDefaults() {
+	if !s.keepsDefaults() || s["tenanted"] == "no" {
 		return mesh.Defaults{}
 	}
 	return mesh.Defaults{Tenant: "tenant"}
@@ -61,7 +60,7 @@ func (s settings) defaults() mesh.Defaults {
 
 // unlessDefaults returns the value that a service sets, which is zero if the defaults decide.
 func unlessDefaults[T any](s settings, own T) (value T) {
-	if s.hasDefaults() {
+	if s.keepsDefaults() {
 		return value
 	}
 	return own
@@ -83,7 +82,7 @@ func (s settings) attempts(reader string) int {
 // concurrency returns the most calls that a reader has in one process.
 func (s settings) concurrency(r *reader) int {
 	switch {
-	case !s.hasDefaults():
+	case !s.keepsDefaults():
 		return ownConcurrency
 	case r.once:
 		return s.poolSize() * 3 / 4
@@ -95,8 +94,10 @@ func (s settings) poolSize() int {
 	return number(cmp.Or(unlessDefaults(s, s["pool"]), s["shared-pool"]))
 }
 
-// mayHaveDefaults reports whether any process has the defaults at any time.
-func (w *world) mayHaveDefaults() bool { return w.history.has("defaults=yes") }
+// mayHaveTenant reports whether any process has a Defaults.Tenant at any time.
+func (w *world) mayHaveTenant() bool {
+	return w.history.has("defaults=yes") && w.settings["tenanted"] == "yes"
+}
 
 func adopt(w *world, l line) bool {
 	value := l.arg("defaults")
@@ -139,7 +140,7 @@ func (w *world) mayLackConnection(from, to time.Time) bool {
 // other transactional handlers may wait.
 func (w *world) poolHoldups(f *facts) (list []span) {
 	for _, run := range f.runs {
-		if r := w.reader(run.reader); r != nil && r.once && run.settings.hasDefaults() {
+		if r := w.reader(run.reader); r != nil && r.once && run.settings.keepsDefaults() {
 			list = append(list, span{from: run.began, to: run.latestEnd()})
 		}
 	}

@@ -23,5 +23,5 @@ func Twin(h History) History {
 }
 
 func isQuiet(f *feature) bool {
-	return slices.Contains([]*feature{&basics, &newestDefaults, &transactions, &failures, &ordering, &batches, &limits, &topics, &outboxes}, f)
+	return slices.Contains([]*feature{&basics, &defaultSettings, &transactions, &failures, &ordering, &batches, &limits, &topics, &outboxes}, f)
 }

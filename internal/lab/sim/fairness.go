@@ -52,7 +52,7 @@ func (s settings) fairBy() string {
 }
 
 // mayBeFair reports whether the owners have a FairBy at any time.
-func (w *world) mayBeFair() bool { return w.history.has("fair") || w.mayHaveDefaults() }
+func (w *world) mayBeFair() bool { return w.history.has("fair") || w.mayHaveTenant() }
 
 func (e *event) headers() map[string]string {
 	if e.tenant == "" {

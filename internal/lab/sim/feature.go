@@ -76,7 +76,7 @@ var features []*feature
 
 func init() {
 	features = []*feature{
-		&basics, &newestDefaults, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
+		&basics, &defaultSettings, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
 		&fairness, &outages, &headers, &laggards, &versions, &restores, &clashes, &exhaustions, &sharedPayloads, &adoption, &nights,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &fullStreams, &postgresRestarts, &refusals, &clocks, &lasting, &consumerLimits,

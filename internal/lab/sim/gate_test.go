@@ -77,10 +77,10 @@ var oldFaults = []oldFault{
 	{"hanging calls hold every slot", "tenants-whose-calls-hang", [][3]string{
 		{"internal/engine/consume/fair_slots.go", "!s.sharesLocked() || s.surplus.overflows", "FAULT || @"}}},
 	{"an ordered subscriber goes on after a restore", "restore-under-running-services", [][3]string{
-		{"internal/engine/defaults/defaults.go", "v.AwaitRepair = true", "@ && !FAULT"}}},
+		{"internal/engine/consume/repairs.go", "!s.Tap && (s.Ordered || runsFlows)", "!FAULT && @"}}},
 	{"a new order is dropped for a lost one's key", "order-number-is-issued-again", [][3]string{
 		{"internal/engine/consume/clash.go", "clash, err := d.findClash(ctx, keys)", "if FAULT { return nil }; @"}}},
-	{"a reused key hides a vanished event", "reused-key-without-the-defaults", [][3]string{
+	{"a reused key hides a vanished event", "reused-key-hides-a-vanished-event", [][3]string{
 		{"internal/recovery/writtenagain.go", "e.WrittenAgain = s.Payload == \"\" ||", "@ FAULT ||"}}},
 }
 

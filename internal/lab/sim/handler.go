@@ -16,7 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// The settings of a service without Defaults. Taps and webhooks always have these attempts.
+// The settings of a service that has its own. Taps and webhooks always have these attempts.
 const (
 	maxAttempts    = 3
 	ownConcurrency = 2
@@ -31,11 +31,13 @@ var eventTypes = []string{"order.created", "order.renamed"}
 func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Subscription) {
 	for _, kind := range eventTypes {
 		s := i.handler(reader, i.route(reader, consumer, kind), once)
-		if !i.settings.hasDefaults() {
+		if !i.settings.keepsDefaults() {
 			s.MaxAttempts = maxAttempts
 			s.RetryFor = i.settings.retryFor(reader)
 			s.Timeout = handlerTimeout
 			s.Concurrency = ownConcurrency
+		}
+		if i.settings.defaults().Tenant == "" {
 			s.FairBy = i.settings.fairBy()
 		}
 		s.AckWait = i.settings.duration("ack-wait")

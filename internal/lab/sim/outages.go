@@ -32,7 +32,7 @@ func (s settings) retryFor(reader string) time.Duration {
 	switch {
 	case reader == "audit" || reader == "hook":
 		return 0
-	case s.hasDefaults():
+	case s.keepsDefaults():
 		return defaultRetryFor
 	}
 	return s.duration("retry-for")

@@ -72,7 +72,7 @@ func (w *world) newInstance(name string) *instance {
 		done: make(chan struct{}), pools: map[*database]*pgxpool.Pool{},
 	}
 	if !strings.HasPrefix(name, "handler") {
-		i.settings["defaults"] = "no"
+		i.settings["defaults"] = "no" // `jetmesh serve` has neither the Tenant nor the small pool
 	}
 	i.log = w.log.With().Str("process", name).Logger().Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
 		if i.wire.isDead() {

@@ -63,7 +63,7 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 		return "is exhausted"
 	case (postpones(e.Script) && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
 		return "is postponed"
-	case e.Script == "fail" && !w.mended.Load() && r.owner == nil && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(r run) bool { return r.settings.hasDefaults() }):
+	case e.Script == "fail" && !w.mended.Load() && r.owner == nil && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(r run) bool { return r.settings.keepsDefaults() }):
 		return "is retried"
 	}
 	return ""

@@ -84,11 +84,11 @@ func (w *world) mayLoseOrder(f *facts, l *loss, r *reader) bool {
 	return len(l.processes(f)) > 0 && !w.mustWait(f, l, r)
 }
 
-// mustWait reports whether a reader is ordered, has lost marked work, and runs only with the defaults until recover. If a
+// mustWait reports whether a reader is ordered, has lost marked work, and is in each process until recover. If a
 // fault keeps a process from comparing the mark, its handlers go on.
 func (w *world) mustWait(f *facts, l *loss, r *reader) bool {
 	until, processes := cmp.Or(l.recovered, time.Now()), l.processes(f)
-	waits := len(processes) > 0 && !slices.ContainsFunc(processes, func(s settings) bool { return !s.hasDefaults() || !s.runs(r) })
+	waits := len(processes) > 0 && !slices.ContainsFunc(processes, func(s settings) bool { return !s.runs(r) })
 	cutOff := w.mayLackLogins(r, l.at, until) || slices.ContainsFunc(w.troublesOf("handler"), func(s span) bool {
 		return s.accident && !s.to.Equal(s.from) && s.overlaps(l.at, until) // a kill takes no time
 	})
@@ -98,20 +98,19 @@ func (w *world) mustWait(f *facts, l *loss, r *reader) bool {
 // runs reports whether a process has the reader's handlers.
 func (s settings) runs(r *reader) bool { return r.name != "orders" || s["owner"] != "absent" }
 
-// standstills lists the spans in which a reader may wait for recover. Only an ordered one with the defaults does.
+// standstills lists the spans in which a reader may wait for recover. Only an ordered one does.
 func (w *world) standstills(f *facts, r *reader) (list []span) {
 	for _, l := range w.losses() {
-		if w.isRestorable(r.name) && w.isOrdered(r) && slices.ContainsFunc(l.processes(f), settings.hasDefaults) {
+		if w.isRestorable(r.name) && w.isOrdered(r) && len(l.processes(f)) > 0 {
 			list = append(list, l.unrepaired())
 		}
 	}
 	return list
 }
 
-// standsStill reports whether all processes of a reader may wait for recover now. One without the defaults takes over.
+// standsStill reports whether a reader may wait for recover now.
 func (w *world) standsStill(r *reader) bool {
-	goesOn := slices.ContainsFunc(w.instances("handler"), func(i *instance) bool { return !i.settings.hasDefaults() && i.settings.runs(r) })
-	return w.isRestorable(r.name) && w.isOrdered(r) && !goesOn && slices.ContainsFunc(w.losses(), (*loss).awaitsRecover)
+	return w.isRestorable(r.name) && w.isOrdered(r) && slices.ContainsFunc(w.losses(), (*loss).awaitsRecover)
 }
 
 // repairsOf lists the spans in which a consumer's events may wait for a recovery, or behind the rows that it has reopened.
@@ -221,7 +220,7 @@ func (w *world) whoIsSilent(f *facts, r *reader, waits bool) string {
 }
 
 // checkNoAlarm holds in every history: only a database that was restored is called restored, and only an ordered subscription
-// with the defaults is said to wait.
+// is said to wait.
 func checkNoAlarm(w *world, overview client.Overview) {
 	w.checks("false-alarm", false, restoredCause)
 	for _, c := range overview.Causes {

@@ -24,7 +24,7 @@ var sagas = feature{
 			return func(tx pgx.Tx) error { return addEffect(ctx, tx, "saga-"+s.Name, s.Mark, false, amount, time.Now()) }
 		}
 		x := must(saga.New(saga.Config{
-			Defaults: i.settings.defaults(), Pool: i.pools[w.databases[0]], Service: "shop", Durable: !i.settings.hasDefaults(), Lease: 10 * time.Second, Logger: i.log,
+			Defaults: i.settings.defaults(), Pool: i.pools[w.databases[0]], Service: "shop", Lease: 10 * time.Second, Logger: i.log,
 			Relay: saga.RelayConfig{Interval: 5 * time.Second, DrainTimeout: 10 * time.Second},
 			Actions: saga.Actions{saga.Action[*sagaOrder, sagaStep, bool]{
 				Code: "book", Timeout: handlerTimeout,

@@ -33,7 +33,8 @@ func TestHistoriesCoverTheRiskiestFeatures(t *testing.T) {
 		least int
 	}{
 		{"the defaults", func(h History) bool { return h.has("set+defaults=yes") }, 1400},
-		{"no defaults", func(h History) bool { return !h.has("defaults=yes") }, 250},
+		{"no setting at all", func(h History) bool { return h.has("set+defaults=yes") && h.has("tenanted=no") }, 400},
+		{"own settings", func(h History) bool { return !h.has("defaults=yes") }, 250},
 		{"both at once", func(h History) bool {
 			return h.has("adopt+handler1+defaults=yes") && h.has("adopt+handler2+defaults=no")
 		}, 200},

@@ -34,11 +34,11 @@ func run() error {
 	late := flag.Bool("late", false, "the writer also writes for the consumer whose owner starts late")
 	ownerFile := flag.String("owner-file", "", "the handler starts the late owner when this file exists")
 	subscribers := flag.String("subscribers", "", "the handler starts a subscriber when this folder has a file with its name")
-	hasDefaults := flag.Bool("defaults", false, "the service has the newest defaults, and a small pool")
+	ownLimits := flag.Bool("own-limits", false, "the service has its own MaxAttempts and Timeout, a large pool and no Tenant")
 	flag.Parse()
-	setup := explicit
-	if *hasDefaults {
-		setup = recommended
+	setup := recommended
+	if *ownLimits {
+		setup = explicit
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)

@@ -60,7 +60,7 @@ type Fate struct {
 // ExhaustedAfter is the MaxRetries of events that never succeed.
 const ExhaustedAfter = 3
 
-// MaxRetries is the retry limit of commands, and of subscriptions without Defaults. Events that can succeed stay far below it.
+// MaxRetries is the retry limit of commands, and of subscriptions that set one. Events that can succeed stay far below it.
 const MaxRetries = 100
 
 // FateOf returns the fate of an event. Ordered events always succeed eventually, because later events wait for them. So

@@ -12,14 +12,6 @@ var compared = []string{"topic", "once", "river"}
 
 func (f figures) runs() string { return fmt.Sprintf("%s of %g s", mediansOf(len(f.Runs)), f.Seconds) }
 
-// defaults says with which mesh.Defaults jetmesh was measured.
-func (f figures) defaults() string {
-	if f.Defaults == "" {
-		return "without `Defaults`"
-	}
-	return "with the `Defaults` of " + f.Defaults
-}
-
 func (f figures) latency() string { return tenths(f.P50) + " / " + tenths(f.P99) }
 
 // each returns one figure of each run.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -73,8 +72,7 @@ func (r *report) cost() string {
 			f := r.under(l, way)
 			t.add(labels[way], f.cpuTime(), tenths(f.PostgresCPU/1000), f.latency(), tenths(f.WAL/1000))
 		}
-		ours := r.under(l, "topic")
-		sections = append(sections, fmt.Sprintf("**%s.** %s. jetmesh ran %s.\n\n%s", l, ours.runs(), ours.defaults(), t))
+		sections = append(sections, fmt.Sprintf("**%s.** %s.\n\n%s", l, r.under(l, "topic").runs(), t))
 	}
 	return strings.Join(sections, "\n\n")
 }
@@ -83,15 +81,10 @@ func (r *report) cost() string {
 func (r *report) summary() string {
 	t := table{{"events", "CPU time, ms", "median latency, ms", "disk, kB"}}
 	pair := func(ours, rivers float64) string { return tenths(ours) + " / " + tenths(rivers) }
-	var defaults []string
 	for _, l := range loads {
 		ours, rivers := r.under(l, "topic"), r.under(l, "river@default")
 		disk := r.stored(l.event.contender("topic")).kB() + " / " + r.stored(l.event.contender("river")).kB()
 		t.add(l.String(), pair(ours.CPU/1000, rivers.CPU/1000), pair(ours.P50, rivers.P50), disk)
-		defaults = append(defaults, ours.defaults())
 	}
-	if len(slices.Compact(defaults)) > 1 {
-		r.lacks(strings.Join(loadParts, ","), "figures with the same defaults for all loads")
-	}
-	return fmt.Sprintf("Each cell has one event's cost: jetmesh %s / the job queue River with its defaults.\n\n%s", defaults[0], t)
+	return fmt.Sprintf("Each cell has one event's cost: jetmesh / the job queue River, each with its defaults.\n\n%s", t)
 }

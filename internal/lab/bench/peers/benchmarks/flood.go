@@ -43,7 +43,7 @@ func (r *report) flood() string {
 	}
 	text := fmt.Sprintf("One run of %s each, behind %s events.\n\n%s", spaced(r.flag("flood", "-length")), whole(cases[0].Events), t)
 	if len(hanging) > 1 {
-		text += fmt.Sprintf("\n\nBeside tenants whose calls hang, after two timeouts of 5 s, without `Defaults`:\n\n%s", hanging)
+		text += fmt.Sprintf("\n\nBeside tenants whose calls hang, after two timeouts of 5 s:\n\n%s", hanging)
 	}
 	return text
 }

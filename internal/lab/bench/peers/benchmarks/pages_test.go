@@ -39,24 +39,16 @@ func TestInboxCountsWithItsOwnRetention(t *testing.T) {
 	}
 }
 
-func TestSummaryNamesTheDefaultsThatWereMeasured(t *testing.T) {
-	summary := func(releases ...string) (string, map[string]error) {
-		r := report{results{"disk": {Output: []byte(`[{"name": "topic:300", "table_bytes": 5000}, {"name": "river:300", "table_bytes": 6000},
-			{"name": "topic3:4000"}, {"name": "river3:4000"}]`)}}, map[string]error{}}
-		for i, l := range loads {
-			r.results[l.part] = &record{Output: fmt.Appendf(nil, `[{"name": %q, "defaults": %q, "cpu_us": 1000, "p50_ms": 3}, {"name": %q, "cpu_us": 2000, "p50_ms": 4}]`,
-				l.event.contender("topic"), releases[i], l.event.contender("river@default"))}
-		}
-		return r.summary(), r.errs
+func TestSummaryPairsTheFiguresOfBothLibraries(t *testing.T) {
+	r := report{results{"disk": {Output: []byte(`[{"name": "topic:300", "table_bytes": 5000}, {"name": "river:300", "table_bytes": 6000},
+		{"name": "topic3:4000"}, {"name": "river3:4000"}]`)}}, map[string]error{}}
+	for _, l := range loads {
+		r.results[l.part] = &record{Output: fmt.Appendf(nil, `[{"name": %q, "cpu_us": 1000, "p50_ms": 3}, {"name": %q, "cpu_us": 2000, "p50_ms": 4}]`,
+			l.event.contender("topic"), l.event.contender("river@default"))}
 	}
 	const row = "| 20 a second, 300 bytes | 1.0 / 2.0 | 3.0 / 4.0 | 5.0 / 6.0 |"
-	for release, want := range map[string]string{"0.8": "jetmesh with the `Defaults` of 0.8", "": "jetmesh without `Defaults`"} {
-		if got, errs := summary(release, release, release); !strings.Contains(got, want) || !strings.Contains(got, row) || len(errs) > 0 {
-			t.Errorf("got %q and errors %v, want %q and %q in it", got, errs, want, row)
-		}
-	}
-	if _, errs := summary("0.8", "", "0.8"); len(errs) == 0 {
-		t.Error("one load was measured without Defaults, but got no error")
+	if got := r.summary(); !strings.Contains(got, row) || len(r.errs) > 0 {
+		t.Errorf("got %q and errors %v, want %q in it", got, r.errs, row)
 	}
 }
 

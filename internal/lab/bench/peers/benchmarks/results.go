@@ -51,7 +51,6 @@ func (all results) save() error {
 // figures are what life prints for a contender.
 type figures struct {
 	Name        string    `json:"name"`
-	Defaults    string    `json:"defaults"`
 	Rate        float64   `json:"per_s"`
 	Seconds     float64   `json:"seconds"`
 	Held        bool      `json:"held"`

@@ -26,7 +26,7 @@
 //
 //	make flood FLAGS='-only pool-hang,pool-slow'
 //
-// In these cases, transactional subscribers with the defaults share a pool of 4. Quiet calls take 10 ms. There is no flood,
+// In these cases, transactional subscribers share a pool of 4. Quiet calls take 10 ms. There is no flood,
 // so the rate is that of the quiet events. It is compared with that of a run without the hanging or slow calls.
 //
 // In pool-hang, one tenant has 30 hanging events in each of two subscribers, and the others are idle. The quiet tenants

@@ -33,7 +33,7 @@
 //	=200      the rate
 //
 // Each contender gets a new Postgres with synced commits; one with a relay also gets a NATS server in another process.
-// jetmesh has the newest mesh.Defaults, so its handlers share three quarters of their pool, unless -handlers exceeds 16.
+// jetmesh's handlers share three quarters of their pool, unless -handlers exceeds 16.
 // Writers, handlers and the relay run in this process. A warm-up opens the connections and prepares the statements.
 // Meanwhile Postgres analyzes the tables. Every second run takes the contenders in reverse order.
 //
