@@ -12,13 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// handleWith runs subscribers in a process with the defaults of a release.
-func (p *pagedMesh) handleWith(release string, subs ...mesh.Subscription) {
-	p.Mesh.Defaults = mesh.Defaults{Release: release, Tenant: "tenant"}
-	p.Handle(subs...)
-}
-
-func TestOutageAlertsAfterTwoMinutesWithTheDefaultsOf08(t *testing.T) {
+func TestOutageAlertsAfterTwoMinutes(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
 		p.serve(p.Pool)
@@ -35,17 +29,15 @@ func TestOutageAlertsAfterTwoMinutesWithTheDefaultsOf08(t *testing.T) {
 		}
 		ledger := failingUntil("ledger", 3*time.Minute, nil)
 		ledger.Ordered = true
-		p.handleWith("0.7", returning("older", down))
-		p.handleWith("0.8", failingUntil("labels", 3*time.Minute, nil), ledger,
+		p.Mesh.Defaults.Tenant = "tenant"
+		p.Handle(failingUntil("labels", 3*time.Minute, nil), ledger,
 			failingUntil("brief", 100*time.Second, nil),
 			returning("patient", mesh.RetryAfter(time.Minute, errors.New("too many requests"))),
 			failingUntil("one-bad-event", time.Hour, nil),
 			failingUntil("polling", time.Hour, mesh.Postpone(time.Hour, errors.New("not ready"))))
-		p.handleWith("0.8", failingUntil("one-bad-event", time.Hour, nil))
-		p.handleWith("0.8", returning("deploying", down))
-		p.handleWith("0.7", returning("deploying", down))
+		p.Handle(failingUntil("one-bad-event", time.Hour, nil))
 		time.Sleep(time.Second)
-		for _, consumer := range []string{"labels", "ledger", "older", "brief", "patient", "one-bad-event", "polling", "deploying"} {
+		for _, consumer := range []string{"labels", "ledger", "brief", "patient", "one-bad-event", "polling"} {
 			p.Write(meshtest.Event(consumer))
 		}
 

@@ -60,7 +60,6 @@ func TestBacklogExplainsItself(t *testing.T) {
 func TestSlotsThatAllHangGetANoticeWithinAMinute(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
-		o.Mesh.Defaults.Release = "0.7"
 		for consumer, limit := range map[string]int{"plain": 0, "limited": 2} {
 			for range max(limit, 1) {
 				sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() })

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -137,7 +135,6 @@ func TestJobsThatAlwaysTakeLongGetNoNotice(t *testing.T) {
 		sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return retry.Sleep(ctx, 80*time.Second) })
 		sub.Concurrency = 1
 		sub.Timeout = 10 * time.Minute
-		o.Mesh.Defaults.Release = "0.7"
 		o.Handle(sub)
 		o.write("export", 5)
 		time.Sleep(155 * time.Second)
@@ -157,7 +154,6 @@ func TestDoctorDoesNotWarnOfALongJobAmongQuickOnes(t *testing.T) {
 		})
 		sub.Concurrency = 1
 		sub.Timeout = 10 * time.Minute
-		o.Mesh.Defaults.Release = "0.7"
 		o.Handle(sub)
 		o.writeFor("export", "1", "large", "2", "3")
 		time.Sleep(2 * time.Minute)
@@ -185,52 +181,32 @@ func TestChartsCountPostponedEventsAsRetrying(t *testing.T) {
 	})
 }
 
-func TestPostponedEventsAreRetryingForMonitorsUnlessTheProgramHasDefaults(t *testing.T) {
+func TestPostponedEventsAreNoFailuresForMonitors(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
-		var stops []func()
-		for consumer, release := range map[string]string{"plain": "", "adopted": "0.7"} {
-			service := *o.Env
-			service.Mesh.Instance = consumer
-			service.Mesh.Defaults.Release = release
-			_, stop := service.Handle(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
-				return mesh.Postpone(time.Hour, errors.New("the carrier is down"))
-			}))
-			stops = append(stops, stop)
-			o.write(consumer, 2)
-		}
+		_, stop := o.Handle(mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+			return mesh.Postpone(time.Hour, errors.New("the carrier is down"))
+		}))
+		o.write("shipping", 2)
 		expectCauses := func(when string) {
 			var got []string
 			for _, c := range look[client.Overview](o, "/overview").Causes {
-				got = append(got, fmt.Sprint(c.Consumer, " ", c.Code, " ", c.Count, " ", strings.Contains(c.Text, "(2 retrying)"), " ", strings.Contains(c.PlannedText, "is postponed")))
+				got = append(got, fmt.Sprint(c.Consumer, " ", c.Code, " ", c.Count, " ", strings.Contains(c.Text, "retrying")))
 			}
-			slices.Sort(got)
-			if want := []string{"adopted events-waiting 2 false false", "plain events-failing 2 true true"}; !slices.Equal(got, want) {
+			if want := []string{"shipping events-waiting 2 false"}; !slices.Equal(got, want) {
 				t.Errorf("%s, the causes are %q, want %q", when, got, want)
 			}
 		}
 		time.Sleep(20 * time.Second)
-		o.expectHealth("plain", "retrying notice")
-		o.expectHealth("adopted", "healthy ok")
-		if got, want := *look[client.Overview](o, "/overview").Health, (client.HealthCounts{Ok: 1, Notice: 1, Planned: 1}); got != want {
+		o.expectHealth("shipping", "healthy ok")
+		if got, want := *look[client.Overview](o, "/overview").Health, (client.HealthCounts{Ok: 1}); got != want {
 			t.Errorf("the overview counts %+v, want %+v", got, want)
 		}
 		o.expectNobodyCalled()
-		expectCauses("while the services run")
-		m := o.NewMesh()
-		_, err := kv.Change(t.Context(), meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Names.OwnerDurable("adopted"), func(c *mesh.Checkpoint, _ bool) bool {
-			c.Defaults = "" // a stored checkpoint may lack them
-			return true
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Minute)
-		for _, stop := range stops {
-			stop()
-		}
+		expectCauses("while the service runs")
+		stop()
 		time.Sleep(20 * time.Second)
-		expectCauses("after they have stopped")
+		expectCauses("after it has stopped")
 	})
 }
 
@@ -248,7 +224,6 @@ func TestOrderedEventThatIsPostponedAfterAFailureIsNoFailure(t *testing.T) {
 			return mesh.Postpone(20*time.Second, errors.New("not paid yet"))
 		})
 		sub.Ordered = true
-		o.Mesh.Defaults.Release = "0.7"
 		_, stop := o.Handle(sub)
 		unpaid := o.writeFor("shipping", "1", "2")
 		time.Sleep(30 * time.Second)

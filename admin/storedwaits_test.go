@@ -54,7 +54,6 @@ func shipping(delay time.Duration) mesh.Subscription {
 func TestOrderedPostponementsAreListedAndKeepTheirStates(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
-		o.Mesh.Defaults.Release = "0.7"
 		o.Handle(shipping(20 * time.Second))
 		ids := o.writeFor("shipping", "new1", "failed1", "new2", "broken", "failed2", "new1")
 		time.Sleep(15 * time.Second)
@@ -114,7 +113,6 @@ func TestSkipOfFailuresLeavesAnyNumberOfOrderedPostponements(t *testing.T) {
 func TestRecordSaysThatAFailedEventIsNowPostponed(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
-		o.Mesh.Defaults.Release = "0.7"
 		o.Handle(mesh.Tap("audit", shipping(time.Minute)))
 		o.writeFor("shipping", "failed")
 		time.Sleep(30 * time.Second)
@@ -144,7 +142,6 @@ func TestHandlersOwnWordsDoNotMakeAPostponementAFailure(t *testing.T) {
 func (o *onCall) deploy(instance string, handled *atomic.Int64, types ...string) (stop func()) {
 	service := *o.Env
 	service.Mesh.Instance = instance
-	service.Mesh.Defaults.Release = "0.8"
 	var subs []mesh.Subscription
 	for _, eventType := range types {
 		sub := mesh.Handle(mesh.RawRoute("shipping", eventType), func(context.Context, mesh.Delivery[[]byte]) error {

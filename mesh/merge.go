@@ -17,7 +17,7 @@ import (
 )
 
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
-func merge(subs []Subscription, inherited defaults.Values) ([]*consume.Subscription, error) {
+func merge(subs []Subscription, inherited Config) ([]*consume.Subscription, error) {
 	errs := []error{checkTasks(subs)}
 	var models []*readModel
 	byName := map[string]*merged{}
@@ -76,21 +76,21 @@ type merged struct {
 }
 
 // inherit fills in the mesh's defaults. Before merging, they would collide with a sibling handler's settings.
-func (s *merged) inherit(v defaults.Values) {
+func (s *merged) inherit(cfg Config) {
 	s.SetsConcurrency = s.Concurrency != 0
 	if !s.hasUserHandlers {
 		if len(s.Databases) > 0 { // a flow runner, which gives a callback a third of its Timeout
-			s.Timeout = cmp.Or(s.Timeout, 3*v.Timeout)
+			s.Timeout = cmp.Or(s.Timeout, 3*defaults.Timeout)
 		}
 		return
 	}
-	s.Timeout = cmp.Or(s.Timeout, v.Timeout)
+	s.Timeout = cmp.Or(s.Timeout, defaults.Timeout)
 	if s.Tap {
 		return
 	}
-	s.FairBy = cmp.Or(s.FairBy, v.Tenant)
+	s.FairBy = cmp.Or(s.FairBy, cfg.Defaults.Tenant)
 	if s.MaxRetries == 0 {
-		s.RetryFor = cmp.Or(s.RetryFor, v.RetryFor)
+		s.RetryFor = cmp.Or(s.RetryFor, cfg.RetryFor, defaults.RetryFor)
 	}
 }
 
@@ -185,21 +185,22 @@ func (s *merged) complete() error {
 	}
 	s.MaxRetries = cmp.Or(s.MaxRetries, bounds.DefaultMaxRetries)
 	s.Concurrency = cmp.Or(s.Concurrency, 16)
-	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute)
+	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute) // of jetmesh's own handlers, which limit each of their calls
 	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
 	if passesOver(s.Tap, s.AwaitHandler) {
 		s.PassOver()
 	}
-	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
+	s.AwaitHandler = defaults.Wait(s.AwaitHandler, defaults.AwaitHandler)
+	s.RetryFor = defaults.Wait(s.RetryFor, 0)
 	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
 	require(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
 	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
-	require(s.RetryFor >= 0 && s.RetryFor <= bounds.MaxWait, "retryFor", "positive, at most 1000h", s.RetryFor)
+	require(s.RetryFor >= 0 && s.RetryFor <= bounds.MaxWait, "retryFor", "mesh.Off or positive, at most 1000h", s.RetryFor)
 	require(s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, "concurrency", "between 1 and 10,000", s.Concurrency)
 	require(limiter.Valid(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
-	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
+	require(s.AwaitHandler >= 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "mesh.Off or positive, at most 1000h", s.AwaitHandler)
 	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap (default 10m) between the base and 1000h", s.Backoff)
 	require(s.Tap || s.Start == Start{}, "start", "unset, since only a tap has a Start", s.Start)
 	require(!s.HoldOnFailure || !s.Tap, "holdOnFailure", "false, since a tap has no rows in which events could wait", true)

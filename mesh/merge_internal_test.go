@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"jetmesh/internal/engine/defaults"
 )
 
 func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
@@ -24,7 +22,7 @@ func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
 		on("once", "a", func(s *Subscription) { s.MaxAttempts = 1 }),
 		on("flow", "a", func(s *Subscription) { s.builtIn = true }),
 		Tap("tap", on("plain", "a", asIs)),
-	}, defaults.Values{RetryFor: time.Hour})
+	}, Config{RetryFor: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +32,7 @@ func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
 			t.Errorf("%s retries for %s, want %s", s.Name, s.RetryFor, want[s.Name])
 		}
 	}
-	_, err = merge([]Subscription{on("plain", "a", func(s *Subscription) { s.RetryFor = -1 })}, defaults.Values{})
+	_, err = merge([]Subscription{on("plain", "a", func(s *Subscription) { s.RetryFor = -time.Second })}, Config{})
 	if err == nil || !strings.Contains(err.Error(), "retryFor") {
 		t.Errorf("a negative RetryFor gives the error %v", err)
 	}

@@ -60,7 +60,7 @@ type Config struct {
 	// TracerProvider creates the spans of handlers and of a relay on this mesh. The default is OpenTelemetry's global
 	// provider, which creates no spans until otel.SetTracerProvider is called.
 	TracerProvider trace.TracerProvider
-	// Logger receives the log. Left unset, warnings and errors go to stderr, or with Defaults to slog.Default().
+	// Logger receives the log. Left unset, warnings and errors go to slog.Default().
 	// zerolog.Nop() silences them.
 	// Relays, command executors, webhooks and admin servers on this mesh use it unless they have their own.
 	Logger zerolog.Logger
@@ -72,9 +72,9 @@ type Config struct {
 	// Middleware runs around every handler of the application, the first outermost.
 	Middleware []Middleware
 	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
-	// MaxAttempts, except taps; default none, or that of Defaults.
+	// MaxAttempts, except taps; default 23 h.
 	RetryFor time.Duration
-	// Defaults chooses safer defaults for the mesh and its command executors. Set it in every new program.
+	// Defaults apply to the mesh and its command executors.
 	Defaults Defaults
 }
 
@@ -100,7 +100,6 @@ type Mesh struct {
 	startup  *startup.Signal
 
 	middleware []Middleware
-	retryFor   time.Duration
 
 	buckets sync.Map // *kv.Bucket by name, shared by [Documents] values
 
@@ -142,8 +141,8 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
-	if cfg.RetryFor < 0 || cfg.RetryFor > bounds.MaxWait {
-		return nil, check.Errorf("retryFor", "must be positive, at most 1000h, not %s", cfg.RetryFor)
+	if err := cmp.Or(defaults.CheckWait("retryFor", cfg.RetryFor), defaults.CheckTenant(cfg.Defaults.Tenant)); err != nil {
+		return nil, err
 	}
 	if err := checkMiddleware(cfg.Middleware); err != nil {
 		return nil, err
@@ -151,13 +150,6 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	log, err := check.Logger(cfg.Logger, cfg.Slog)
 	if err != nil {
 		return nil, err
-	}
-	values, err := defaults.Of(cfg.Defaults.Release, cfg.Defaults.Tenant)
-	if err != nil {
-		return nil, err
-	}
-	if values.LogToSlog {
-		log = logging.Or(log, values.Logger())
 	}
 	natsconn.LogOutages(nc, log)
 	cfg.Logger = logging.Or(log, logging.Default())
@@ -167,10 +159,9 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Defaults = values
+	b.Tenant = cfg.Defaults.Tenant
 	m := &Mesh{Names: names, cfg: cfg, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
 	m.middleware = slices.Clone(cfg.Middleware)
-	m.retryFor = cfg.RetryFor
 	m.registry = registry.New(b, m.ledger)
 	m.dead = deadletter.New(b, m.registry)
 	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
@@ -225,9 +216,7 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return errors.New("mesh: Run called twice")
 	}
 	m.running = true
-	inherited := m.bus.Defaults
-	inherited.RetryFor = cmp.Or(m.retryFor, inherited.RetryFor)
-	subs, err := merge(withMiddleware(m.subs, m.middleware), inherited)
+	subs, err := merge(withMiddleware(m.subs, m.middleware), m.cfg)
 	m.mu.Unlock()
 	defer func() {
 		m.startup.Ended(err)
@@ -250,7 +239,7 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 	defer stopWatching()
 	watchers.Go(func() { m.reportMissingRelays(watching) })
 	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error {
-		return m.pool.Run(defaults.With(ctx, m.bus.Defaults), subs, started)
+		return m.pool.Run(ctx, subs, started)
 	})
 }
 

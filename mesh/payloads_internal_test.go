@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/consume"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
@@ -67,7 +66,7 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 			var got orderPlaced
 			sub := Handle(Route[orderPlaced]{Consumer: "orders", Type: "order.placed"}, func(_ context.Context, d Delivery[orderPlaced]) error { got = d.Data; return nil })
 			sub.Payloads = c.rules
-			subs, err := merge([]Subscription{sub}, defaults.Values{})
+			subs, err := merge([]Subscription{sub}, Config{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +91,7 @@ func TestPayloadRulesAreForTypedHandlers(t *testing.T) {
 	raw.Payloads.RefuseUnknown = true
 	typed := Handle(Route[orderPlaced]{Consumer: "bills", Type: "bill.sent"}, func(context.Context, Delivery[orderPlaced]) error { return nil })
 	typed.Payloads.VersionHeader = "x-version"
-	_, err := merge([]Subscription{raw, typed}, defaults.Values{})
+	_, err := merge([]Subscription{raw, typed}, Config{})
 	if err == nil || !strings.Contains(err.Error(), "payloads of subscriber orders") || !strings.Contains(err.Error(), "payloads.versionHeader of subscriber bills") {
 		t.Errorf("error %v", err)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/consume"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsonx/shape"
@@ -26,7 +25,7 @@ func (private) Layers(m *Mesh) engine.Layers {
 }
 
 func (private) Check(subs []Subscription) error {
-	_, err := merge(subs, defaults.Values{})
+	_, err := merge(subs, Config{})
 	return err
 }
 

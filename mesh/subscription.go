@@ -20,11 +20,12 @@ type Subscription struct {
 	Name string
 	// Title says in a few words what its handlers do, for operators; optional.
 	Title string
-	// RetryFor keeps retrying an event that has no attempts left, until this long after its first failure. Set it to
-	// outlast an outage, such as a day; at most 1000 h. Operators are alerted when the attempts run out, and the further
-	// retries are at most Backoff.Cap apart. It does not apply to a [Permanent] error, a crash loop, or an event with its
-	// own MaxAttempts. Default: [Config].RetryFor, unless MaxAttempts is set. A [Tap] has no default, because the stream
-	// keeps its events only for the relay's StreamRetention.
+	// RetryFor keeps retrying an event that has no attempts left, until this long after its first failure; at most 1000 h.
+	// Operators are alerted when the attempts run out, and the further retries are at most Backoff.Cap apart. It does not
+	// apply to a [Permanent] error, a crash loop, or an event with its own MaxAttempts.
+	//
+	// The default is 23 h, or [Config].RetryFor. It is [Off] if MaxAttempts is set. It is also off for a [Tap], because the
+	// stream keeps its events only for the relay's StreamRetention.
 	RetryFor time.Duration
 	// MaxAttempts is how often a handler may fail before its event is exhausted; default 10, at most 1000. An event's
 	// own MaxAttempts overrides it.
@@ -33,7 +34,7 @@ type Subscription struct {
 	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered. With
 	// a handler for batches the default is 4, and Concurrency times BatchSize is at most 10,000.
 	//
-	// With [Defaults], transactional handlers that leave it zero share three quarters of their pool, if its size is
+	// Transactional handlers that leave it zero share three quarters of their pool, if its size is
 	// known. A Concurrency that is set is subtracted from the pool first.
 	Concurrency int
 	// BatchSize is the most events in one call of a handler made with [HandleBatch]; default 100.
@@ -42,7 +43,7 @@ type Subscription struct {
 	BatchWait time.Duration
 	// Limit bounds the handlers of all processes together; default none.
 	Limit Limit
-	// Timeout of one handler run; default 10 min, or 30 s with [Defaults]; at most 1000 h.
+	// Timeout of one handler run; default 30 s, at most 1000 h.
 	Timeout time.Duration
 	// AckWait is how long the server waits for an ack or a heartbeat before it redelivers; default 30 s, at least 1 s.
 	// Running handlers send a heartbeat every AckWait/3. Once the durable exists, the durable's value applies: change
@@ -68,8 +69,8 @@ type Subscription struct {
 	// [Defaults].Tenant sets it for all subscribers.
 	FairBy string
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for
-	// its type, as during a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has
-	// never handled, see [Tap].
+	// its type, as during a deploy; then it fails. Default 10 min; with [Off] it fails at once. A tap that leaves it unset
+	// skips the types that it has never handled, see [Tap].
 	AwaitHandler time.Duration
 	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in
 	// it.

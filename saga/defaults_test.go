@@ -25,7 +25,7 @@ import (
 	"jetmesh/saga"
 )
 
-var defaults07 = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
+var defaults07 = mesh.Defaults{Tenant: "tenant"}
 
 func quietExecutor(t *testing.T, cfg saga.Config) *saga.Executor {
 	t.Helper()
@@ -66,9 +66,9 @@ func TestDefaultsMakeAnExecutorWithAPoolDurable(t *testing.T) {
 			t.Errorf("%s: durable is %t, want %t", name, got, c.durable)
 		}
 	}
-	_, err := saga.New(saga.Config{Defaults: mesh.Defaults{Release: "latest"}, Pool: pool})
-	if err == nil || !strings.Contains(err.Error(), `"latest"`) {
-		t.Errorf("got %v, want an error that names the unknown release", err)
+	_, err := saga.New(saga.Config{Defaults: mesh.Defaults{Tenant: "shop id"}, Pool: pool})
+	if err == nil || !strings.Contains(err.Error(), `"shop id"`) {
+		t.Errorf("got %v, want an error that names the invalid header", err)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestDefaultsGiveEachTenantItsWorkIDs(t *testing.T) {
 		sagas int64
 	}{
 		"tenant":    {saga.Config{Defaults: defaults07}, 2},
-		"no tenant": {saga.Config{Defaults: mesh.Defaults{Release: "0.7"}}, 1},
+		"no tenant": {saga.Config{}, 1},
 		"own list":  {saga.Config{Defaults: defaults07, ContextHeaders: []string{"user"}}, 1},
 	} {
 		w.exec(`truncate mesh.saga, mesh.saga_step`)
@@ -187,7 +187,6 @@ func TestDefaultsKeepUndosFromTakingThePool(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
-		env.Mesh.Defaults = mesh.Defaults{Release: "0.7"}
 		small := env.Pool.Config()
 		small.MaxConns = 4
 		pool, err := pgxpool.NewWithConfig(t.Context(), small)

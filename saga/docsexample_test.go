@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/mesh"
 	"jetmesh/saga"
 )
 
@@ -35,7 +34,7 @@ func Example() {
 			return cards.Refund(ctx, k.String())
 		},
 	}
-	x := must(saga.New(saga.Config{Defaults: mesh.Defaults{Release: "0.8"}, Pool: db, Service: "shop", Actions: saga.Actions{charge}}))
+	x := must(saga.New(saga.Config{Pool: db, Service: "shop", Actions: saga.Actions{charge}}))
 	go x.Run(ctx) // undoes the sagas of crashed processes
 
 	o := new(Order)

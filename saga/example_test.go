@@ -78,7 +78,7 @@ func ExampleExecute() {
 			return nil
 		},
 	}
-	x, err := saga.New(saga.Config{Defaults: mesh.Defaults{Release: "0.8"}, Pool: db, Service: "shop", Actions: saga.Actions{charge}})
+	x, err := saga.New(saga.Config{Pool: db, Service: "shop", Actions: saga.Actions{charge}})
 	if err != nil {
 		log.Fatal(err)
 	}

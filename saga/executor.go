@@ -124,15 +124,14 @@ type Executor struct {
 // New returns an Executor. The error lists all invalid settings.
 func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
-	inherited, defaultsErr := defaults.Of(cfg.Defaults.Release, cfg.Defaults.Tenant)
-	cfg.Logger = logging.Or(log, inherited.Logger())
-	if inherited.DurableSagas && cfg.Pool != nil {
+	cfg.Logger = logging.Or(log, logging.Default())
+	if cfg.Pool != nil {
 		cfg.Durable = true
 	}
-	if inherited.Tenant != "" && len(cfg.ContextHeaders) == 0 {
-		cfg.ContextHeaders = []string{inherited.Tenant}
+	if cfg.Defaults.Tenant != "" && len(cfg.ContextHeaders) == 0 {
+		cfg.ContextHeaders = []string{cfg.Defaults.Tenant}
 	}
-	cfg.Relay.RetryFor = cmp.Or(cfg.Relay.RetryFor, inherited.RetryFor)
+	cfg.Relay.RetryFor = cmp.Or(cfg.Relay.RetryFor, defaults.RetryFor)
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, defaultName)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
@@ -145,7 +144,7 @@ func New(cfg Config) (*Executor, error) {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
 	}
 	x.box = outbox.New(nil).WithSchema(cfg.Schema).WithContextHeaders(cfg.ContextHeaders...)
-	errs := []error{logErr, defaultsErr, travel.List(cfg.ContextHeaders).Check()}
+	errs := []error{logErr, defaults.CheckTenant(cfg.Defaults.Tenant), travel.List(cfg.ContextHeaders).Check()}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))
@@ -168,7 +167,7 @@ func New(cfg Config) (*Executor, error) {
 		return nil, fmt.Errorf("saga: make an executor: %w", err)
 	}
 	x.actions = actionsOf(x.cfg.Registry, cfg.Service, false)
-	x.actions.nameTimeouts = inherited.Release != ""
+	x.actions.nameTimeouts = true
 	if cfg.Durable {
 		x.store = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
 		x.log = x.store
@@ -178,7 +177,7 @@ func New(cfg Config) (*Executor, error) {
 		}
 		x.relay.purgedService = &x.cfg.Service // even without a name and actions
 		x.relay.actions.nameTimeouts = x.actions.nameTimeouts
-		if inherited.SharePools && cfg.Relay.Concurrency == 0 {
+		if cfg.Relay.Concurrency == 0 {
 			x.relay.share = &consume.ShareGuest{Pool: cfg.Pool, Connections: int(cfg.Pool.Stat().MaxConns())}
 		}
 	}

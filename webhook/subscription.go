@@ -16,7 +16,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -67,7 +66,7 @@ type handler struct {
 	transform func(context.Context, *mesh.Event) ([]byte, error) // replaces an event's payload before it is sent; may be nil
 	batcher   *batcher                                           // nil if events are sent one by one
 
-	lacksLogger bool // with mesh.Defaults, its lanes then log through the mesh that runs it
+	lacksLogger bool // its lanes then log through the mesh that runs it
 
 	mu         sync.Mutex
 	adHocLanes map[string]*lane // limiters for hosts that events name in webhook.endpoint, by origin
@@ -220,7 +219,7 @@ func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 }
 
 func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *delivery, l *lane) error {
-	if h.lacksLogger && defaults.From(ctx).LogToSlog {
+	if h.lacksLogger {
 		l.adoptLog.Do(func() { l.log = logging.Configured(ctx).With().Str("endpoint", l.key).Logger() })
 	}
 	if to.skippedByEvent {

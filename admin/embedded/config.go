@@ -13,7 +13,6 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -22,7 +21,7 @@ import (
 
 // Config holds the settings of a [Server]. DB and Dir are required; any other zero field means the documented default.
 type Config struct {
-	// Defaults chooses safer defaults for retries, timeouts, concurrency and the log. Set it in every new program.
+	// Defaults names the header of the tenant, if the program has tenants.
 	Defaults mesh.Defaults
 
 	// DB needs at least 4 connections, and a user that owns the schema or may create it. The server never closes it.
@@ -57,7 +56,7 @@ type Config struct {
 	// and refuses Anonymous and Login.
 	Admin admin.Config
 
-	// Logger receives the log. Left unset, the log goes to stderr, or with Defaults to slog.Default(), from the level info on.
+	// Logger receives the log. Left unset, the log goes to slog.Default(), from the level info on.
 	Logger zerolog.Logger
 	// Slog receives the log in place of Logger. Set only one of the two.
 	Slog *slog.Logger
@@ -65,14 +64,12 @@ type Config struct {
 
 // prepare applies the defaults, and reports all invalid settings.
 func (cfg *Config) prepare() error {
-	cfg.Mesh.Defaults.Release = cmp.Or(cfg.Defaults.Release, cfg.Mesh.Defaults.Release)
-	cfg.Mesh.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, cfg.Mesh.Defaults.Tenant)
-	values, _ := defaults.Of(cfg.Mesh.Defaults.Release, cfg.Mesh.Defaults.Tenant) // service.New reports the error
+	cfg.Mesh.Defaults = cmp.Or(cfg.Defaults, cfg.Mesh.Defaults)
 	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
 		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
 	}
 	log, err := check.Logger(cfg.Logger, cfg.Slog)
-	cfg.Logger = logging.Or(log, values.Logger().Level(zerolog.InfoLevel))
+	cfg.Logger = logging.Or(log, logging.Default().Level(zerolog.InfoLevel))
 	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
 	cfg.ConsoleListen = cmp.Or(cfg.ConsoleListen, "127.0.0.1:8090")
 	_, serviceErr := service.New(cfg.service("nats://127.0.0.1", "nats://127.0.0.1")) // only checks the settings

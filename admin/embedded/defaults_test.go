@@ -27,16 +27,15 @@ func TestDefaultsSendEveryLogToSlog(t *testing.T) {
 	lines := new(logtest.Log)
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(lines)
-	defaults := mesh.Defaults{Release: "0.7"}
 	for name, cfg := range map[string]mesh.Config{
-		"new program": {Defaults: defaults}, "old program": {}, "own logger": {Defaults: defaults, Slog: slog.New(slog.DiscardHandler)},
+		"no logger": {}, "own logger": {Slog: slog.New(slog.DiscardHandler)},
 	} {
 		m, err := mesh.New(new(nats.Conn), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		m.Logger().Warn().Msg(name)
-		if lines.Has(name) != (name == "new program") {
+		if lines.Has(name) != (name == "no logger") {
 			t.Errorf("%s: slog has %q", name, lines)
 		}
 	}
@@ -46,7 +45,7 @@ func TestDefaultsSendEveryLogToSlog(t *testing.T) {
 	hook := webhook.Subscription(webhook.Config{Endpoint: webhook.Endpoint{URL: gone.URL, Signing: new(false), BlockPrivateNetworks: new(false)}})
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	server, err := embedded.New(embedded.Config{
-		Defaults: defaults, DB: env.Pool, Dir: t.TempDir(), ConsoleListen: "none", Subscriptions: append(orders(errors.New("no stock")), hook),
+		DB: env.Pool, Dir: t.TempDir(), ConsoleListen: "none", Subscriptions: append(orders(errors.New("no stock")), hook),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -61,13 +60,9 @@ func TestDefaultsSendEveryLogToSlog(t *testing.T) {
 func TestDefaultsAreChecked(t *testing.T) {
 	t.Parallel()
 	for defaults, want := range map[mesh.Defaults]string{
-		{}:                                  "",
-		{Release: "0.7"}:                    "",
-		{Release: "0.7", Tenant: "Shop-Id"}: "",
-		{Release: "0.8"}:                    "",
-		{Release: "0.9"}:                    `release must be "0.8" or "0.7"`,
-		{Tenant: "tenant"}:                  `release must be "0.8" or "0.7"`,
-		{Release: "0.7", Tenant: "shop id"}: "tenant must name a header",
+		{}:                  "",
+		{Tenant: "Shop-Id"}: "",
+		{Tenant: "shop id"}: "tenant must name a header",
 	} {
 		_, err := service.New(service.Config{Defaults: defaults, NATSURL: "nats://127.0.0.1", Subscriptions: orders(nil)})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -18,7 +18,6 @@ type Checkpoint struct {
 	PausedUntil   time.Time `json:"pausedUntil,omitzero"`    // set by mesh.Mesh.PauseSubscription
 	PausedBy      string    `json:"pausedBy,omitempty"`      // who set the pause through the admin API
 	Service       string    `json:"service,omitempty"`       // the service that last started the subscription
-	Defaults      string    `json:"defaults,omitempty"`      // the Release of that service's Defaults
 	Ahead         *Ahead    `json:"ahead,omitempty"`         // pending messages; only for a lagging tap
 	Gaps          []Gap     `json:"gaps,omitempty"`          // a tap's latest 100 ranges of missed events
 	// Counted maps each consumer to the stream sequence up to which Gaps already counts the tap's trimmed events.

@@ -15,7 +15,7 @@ import (
 func TestDefaultsRetryForLongOnlyWithRealDelays(t *testing.T) {
 	t.Parallel()
 	for _, realDelays := range []bool{false, true} {
-		env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.7", Tenant: "tenant"}, RealDelays: realDelays})
+		env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Tenant: "tenant"}, RealDelays: realDelays})
 		sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 			if d.Attempt <= 10 {
 				return errors.New("the bank is down")

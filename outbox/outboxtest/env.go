@@ -34,7 +34,7 @@ type Config struct {
 	// FailOnAdvice fails the test at a warning about a possible mistake, such as a value that does not survive JSON. By
 	// default such advice is only logged. JETMESH_IGNORE_ADVICE exempts codes; see docs/reference/advice.md.
 	FailOnAdvice bool
-	// Defaults is the value that the service has. Its long retries and waits apply only with RealDelays.
+	// Defaults is the value that the service has.
 	Defaults mesh.Defaults
 }
 
@@ -127,14 +127,14 @@ func (e *Env) DB() *sql.DB { return e.db }
 
 func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 	e.tb.Helper()
-	m, err := mesh.New(nc, mesh.Config{Defaults: e.cfg.Defaults, Logger: e.Logger, DrainTimeout: drainTime, Middleware: e.middleware})
+	cfg := mesh.Config{Defaults: e.cfg.Defaults, Logger: e.Logger, DrainTimeout: drainTime, Middleware: e.middleware}
+	if !e.cfg.RealDelays {
+		cfg.RetryFor = mesh.Off
+	}
+	m, err := mesh.New(nc, cfg)
 	e.check("make a mesh", err)
 	meshaccess.Engine(m).Bus.Tuning.NoRestoreMarks = true // a test may count or fail its pool's transactions
-	if !e.cfg.RealDelays {
-		values := &meshaccess.Engine(m).Bus.Defaults
-		values.RetryFor = 0
-		values.AwaitHandler = 0
-	}
+	meshaccess.Engine(m).Bus.Tuning.NoLongWaits = !e.cfg.RealDelays
 	return m
 }
 
@@ -143,10 +143,10 @@ func (e *Env) Handle(subs ...mesh.Subscription) {
 	for _, s := range subs {
 		if !e.cfg.RealDelays {
 			s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
-			s.RetryFor = 0
+			s.RetryFor = mesh.Off
 			s.BatchWait = min(s.BatchWait, 100*time.Millisecond)
 			if !meshaccess.Private.PassesOver(s) {
-				s.AwaitHandler = time.Millisecond
+				s.AwaitHandler = mesh.Off
 			}
 		}
 		e.unstarted = append(e.unstarted, s)

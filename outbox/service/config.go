@@ -13,7 +13,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/private/meshaccess"
@@ -23,7 +22,7 @@ import (
 
 // Config holds the settings of a [Service]. A zero field means the documented default.
 type Config struct {
-	// Defaults chooses safer defaults for retries, timeouts, concurrency and the log. Set it in every new program.
+	// Defaults names the header of the tenant, if the program has tenants.
 	Defaults mesh.Defaults
 
 	// Service names the program in the console and on the command line; see [mesh.Config] for the default.
@@ -42,8 +41,8 @@ type Config struct {
 	NATSOptions   []nats.Option // for NATSURL, such as the result of [mesh.KeyFrom]
 	Subscriptions []mesh.Subscription
 	Middleware    []mesh.Middleware // runs around every handler, the first outermost
-	// RetryFor is how long a failing event is retried, such as a day, by the subscriptions that set neither RetryFor nor
-	// MaxAttempts; see [mesh.Subscription]. Without Defaults an event is exhausted after 10 attempts, or about 4 minutes.
+	// RetryFor is how long a failing event is retried by the subscriptions that set neither RetryFor nor MaxAttempts;
+	// default 23 h. See [mesh.Subscription].
 	RetryFor time.Duration
 
 	// Relay runs the outbox's relay in this process, in place of `jetmesh serve`. Every instance may set it: one relay
@@ -66,7 +65,7 @@ type Config struct {
 	// Mesh holds further settings, such as Prefix, Domain and DrainTimeout. The service sets Role.
 	Mesh mesh.Config
 
-	// Logger receives the log. Left unset, warnings and errors go to stderr, or with Defaults to slog.Default().
+	// Logger receives the log. Left unset, warnings and errors go to slog.Default().
 	Logger zerolog.Logger
 	// Slog receives the log in place of Logger. Set only one of the two.
 	Slog *slog.Logger
@@ -74,14 +73,12 @@ type Config struct {
 
 // prepare applies the defaults, and reports all invalid settings.
 func (cfg *Config) prepare() error {
-	cfg.Mesh.Defaults.Release = cmp.Or(cfg.Defaults.Release, cfg.Mesh.Defaults.Release)
-	cfg.Mesh.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, cfg.Mesh.Defaults.Tenant)
-	values, _ := defaults.Of(cfg.Mesh.Defaults.Release, cfg.Mesh.Defaults.Tenant) // checkParts reports the error
+	cfg.Mesh.Defaults = cmp.Or(cfg.Defaults, cfg.Mesh.Defaults)
 	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
 		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
 	}
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
-	cfg.Logger = logging.Or(log, values.Logger())
+	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Mesh.Logger = cfg.Logger
 	cfg.Mesh.Slog = nil
 	cfg.Mesh.Middleware = slices.Concat(cfg.Middleware, cfg.Mesh.Middleware)

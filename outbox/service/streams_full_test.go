@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func TestServiceThatStartsWithoutStreamsWaitsOnlyWithTheDefaultsOf08(t *testing.T) {
+func TestServiceThatStartsWithoutStreamsWaitsForThem(t *testing.T) {
 	t.Parallel()
 	env, cfg := withRoles(t)
 	m := env.NewMesh()
@@ -22,14 +22,8 @@ func TestServiceThatStartsWithoutStreamsWaitsOnlyWithTheDefaultsOf08(t *testing.
 		}
 	}
 	cfg.Subscriptions = orders(succeed)
-	cfg.Defaults = mesh.Defaults{Release: "0.7"}
-	if err := newService(t, cfg).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "topology apply") {
-		t.Fatalf("with the defaults of 0.7, Run returned %v", err)
-	}
-
 	var log logtest.Log
 	cfg.Logger = env.Log.Output(&log)
-	cfg.Defaults.Release = "0.8"
 	s := newService(t, cfg)
 	env.Run("service", s.Run)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID

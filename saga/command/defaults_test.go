@@ -20,7 +20,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-var defaults07 = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
+var defaults07 = mesh.Defaults{Tenant: "tenant"}
 
 func TestDefaultsOfTheMeshFillTheExecutorsSettings(t *testing.T) {
 	t.Parallel()

@@ -263,11 +263,7 @@ func (e *execution) abandon(handling context.Context, meters *typeMeters, began 
 			<-s.slots
 		}
 	}()
-	limit := s.executor.cfg.Timeout.String()
-	if s.executor.inherited.Release != "" {
-		limit = "its Timeout of " + limit
-	}
-	f := invoke.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", limit)
+	f := invoke.Failed(mesh.CodeTimeout, "handler did not return within its Timeout of %s and ignores its context", s.executor.cfg.Timeout)
 	e.settle(handling, meters, f, time.Since(began))
 	return free
 }

@@ -62,7 +62,6 @@ type Executor struct {
 	m         *mesh.Mesh
 	store     store
 	cfg       ExecutorConfig
-	inherited defaults.Values
 	lifetimes lifetimes
 	log       zerolog.Logger
 	logErr    error // Logger and Slog are both set; Run reports it
@@ -91,7 +90,7 @@ func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	}
 	return &Executor{
 		m: m, store: store{m}, cfg: cfg, log: log, logErr: logErr, flood: logging.FailureLimiter{Log: log}, meters: newMeters(),
-		suspectTurn: make(chan struct{}, 1), executions: map[string]*execution{}, inherited: meshaccess.Engine(m).Bus.Defaults,
+		suspectTurn: make(chan struct{}, 1), executions: map[string]*execution{},
 	}
 }
 
@@ -139,25 +138,23 @@ func (x *Executor) Run(ctx context.Context) error {
 	defer meshaccess.Engine(x.m).Bus.OnDenied(x.logDenied())()
 	// Handlers outlive ctx. The sweep outlives the handlers, because it cancels them when an operator overrules a
 	// claim.
-	handling, cutOff := context.WithCancel(context.WithoutCancel(defaults.With(ctx, x.inherited)))
+	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	sweeping, stopSweeping := context.WithCancel(handling)
 	var working, sweep sync.WaitGroup
-	w := newSweep(x.m, x.cfg.SweepInterval, x.log, func(consumer string) bool { return x.inherited.RunBridge || served[consumer] != nil })
+	w := newSweep(x.m, x.cfg.SweepInterval, x.log, func(string) bool { return true })
 	w.onWrite = x.fenceOutdated
 	sweep.Go(func() { w.run(sweeping) })
 	ctx, refuse := context.WithCancel(ctx)
 	defer refuse()
 	var bridgeErr error
-	if x.inherited.RunBridge {
-		sweep.Go(func() { (&trimmer{sweep: w}).run(ctx) })
-		sweep.Go(func() {
-			if err := x.runBridge(ctx); err != nil && ctx.Err() == nil {
-				bridgeErr = fmt.Errorf("command: run the bridge: %w", err)
-				refuse()
-			}
-		})
-	}
+	sweep.Go(func() { (&trimmer{sweep: w}).run(ctx) })
+	sweep.Go(func() {
+		if err := x.runBridge(ctx); err != nil && ctx.Err() == nil {
+			bridgeErr = fmt.Errorf("command: run the bridge: %w", err)
+			refuse()
+		}
+	})
 	for _, s := range served {
 		working.Go(func() { s.run(ctx, handling) })
 	}
@@ -190,10 +187,14 @@ func (x *Executor) runBridge(ctx context.Context) error {
 func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	cfg := &x.cfg
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 16)
-	cfg.Timeout = cmp.Or(cfg.Timeout, x.inherited.Timeout, 10*time.Minute)
-	cfg.ClaimTimeout = cmp.Or(cfg.ClaimTimeout, x.inherited.ClaimTimeout)
-	cfg.RetryFor = cmp.Or(cfg.RetryFor, x.inherited.RetryFor)
-	cfg.AwaitHandler = cmp.Or(cfg.AwaitHandler, x.inherited.AwaitHandler)
+	cfg.Timeout = cmp.Or(cfg.Timeout, defaults.Timeout)
+	cfg.ClaimTimeout = cmp.Or(cfg.ClaimTimeout, defaults.ClaimTimeout)
+	if meshaccess.Engine(x.m).Bus.Tuning.NoLongWaits {
+		cfg.RetryFor = cmp.Or(cfg.RetryFor, mesh.Off)
+		cfg.AwaitHandler = cmp.Or(cfg.AwaitHandler, mesh.Off)
+	}
+	cfg.RetryFor = defaults.Wait(cfg.RetryFor, defaults.RetryFor)
+	cfg.AwaitHandler = defaults.Wait(cfg.AwaitHandler, defaults.AwaitHandler)
 	cfg.AckWait = cmp.Or(cfg.AckWait, 30*time.Second)
 	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, defaultSweepInterval)
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, 30*time.Second)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -22,7 +21,7 @@ type callingFlowKey struct{}
 // has had that one.
 func newID(ctx context.Context, tx flowstore.Tx, f *flowstate.Flow, opening flowstore.Opening) (string, error) {
 	cause, at := lastingCause(ctx, f.AggregateID, opening.Now)
-	if defaults.From(ctx).DeriveFlowIDs && flowstate.CanDerive(at, opening.Now) && opening.MayReadKept {
+	if flowstate.CanDerive(at, opening.Now) && opening.MayReadKept {
 		id := flowstate.DeriveID(f.Definition, f.AggregateID, cause, at)
 		if used, err := tx.IDUsed(ctx, id); err != nil || !used {
 			return id, err

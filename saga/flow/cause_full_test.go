@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -164,11 +163,9 @@ func (w *world) loseFlows() { w.exec(`delete from mesh.flow; delete from mesh.sc
 
 func TestOnlyALostFlowPassesItsKeysOn(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
-	values, err := defaults.Of("0.7", "")
-	w.check(err)
 	w.Handle(append(w.participants(), w.runner(def).Subscription())...)
 	run := func(cause lineage.Origin) {
-		ctx := lineage.Handling(defaults.With(t.Context(), values), lineage.Cause{ID: cause.ID}, cause)
+		ctx := lineage.Handling(t.Context(), lineage.Cause{ID: cause.ID}, cause)
 		w.check(w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(ctx, tx, "A", order{}) }))
 		w.await("A", "done")
 		if err := w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(ctx, tx, "A", order{}) }); !errors.Is(err, flow.ErrExists) {
@@ -197,19 +194,10 @@ func TestOnlyALostFlowPassesItsKeysOn(t *testing.T) {
 		run(old)
 	}
 	w.wantCount("effect where what = 'charge'", 5)
-
-	values = defaults.Values{}
-	cause.ID = uuid.Must(uuid.NewV7()).String()
-	for range 2 { // a program without Defaults gets the UUIDs that it always got
-		w.loseFlows()
-		run(cause)
-	}
-	w.wantCount("effect where what = 'charge'", 7)
 }
 
 func TestFlowThatAnotherFlowStartsKeepsItsKeys(t *testing.T) {
 	w, def := newWorld(t), define(shippedStep)
-	w.Mesh.Defaults.Release = "0.7"
 	start := func(ctx context.Context, tx pgx.Tx, id string) error {
 		return w.runner(def).Start(ctx, tx, id, order{})
 	}

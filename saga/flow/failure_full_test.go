@@ -98,7 +98,7 @@ func TestDoneThatHangsMakesTheFlowDead(t *testing.T) {
 
 func TestDoneThatHangsWithDefaultsNamesTheTimeout(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
-	w.Mesh.Defaults = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
+	w.Mesh.Defaults = mesh.Defaults{Tenant: "tenant"}
 	def.MaxAttempts = 1
 	orders := w.runner(def)
 	orders.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
@@ -111,7 +110,7 @@ func logStall(ctx context.Context, f *flowstate.Flow) {
 // its events.
 func (h *handler[S, Tx]) next(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (flowstate.Result, error) {
 	def := h.Definition.advised(ctx, *h.def)
-	def.MayDropAllowed = defaults.From(ctx).Release != ""
+	def.MayDropAllowed = true
 	result := flowstate.Next(def, f, m)
 	if result.Call != flowstate.Undone || m.Unwatched {
 		return result, nil

@@ -56,7 +56,7 @@ func renewBesideAHangingTenant(t *testing.T, release string) {
 		bank[0].Timeout = 30 * time.Second
 		bank[0].RetryFor = 23 * time.Hour
 	} else {
-		w.Mesh.Defaults = mesh.Defaults{Release: release, Tenant: "tenant"}
+		w.Mesh.Defaults = mesh.Defaults{Tenant: "tenant"}
 	}
 	runner := flow.New(box, flow.Definition[order]{Name: "renewal", Steps: []flow.Step[order]{chargeStep.Within(15 * time.Minute)}})
 	w.Handle(append(bank, runner.Subscription())...)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -105,7 +104,7 @@ func neverDeadLetter(once mesh.Handler) mesh.Handler {
 			ctx, cancel := context.WithTimeout(context.WithValue(ctx, attemptKey{}, a), timeout)
 			defer cancel()
 			err := once(ctx, d)
-			if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && defaults.From(ctx).Release != "" {
+			if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return fmt.Errorf("cut off after %s (a third of the subscription's Timeout, at most a minute): %w", timeout.Round(100*time.Millisecond), err)
 			}
 			return err

@@ -10,24 +10,15 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"
 	"jetmesh/saga/sagatest"
 )
 
-func TestCancelledFlowIsFlaggedForManyAllowedEventsUnlessItHasDefaults(t *testing.T) {
+func TestCancelledFlowIsNotFlaggedForManyAllowedEvents(t *testing.T) {
 	t.Parallel()
-	for release, problem := range map[string]string{"": "mismatch", "0.7": ""} {
-		t.Run("release "+release, func(t *testing.T) {
-			t.Parallel()
-			cancelAfterManyEvents(t, mesh.Defaults{Release: release}, problem)
-		})
-	}
-}
-
-func cancelAfterManyEvents(t *testing.T, defaults mesh.Defaults, wantProblem string) {
-	env := outboxtest.New(t, outboxtest.Config{Defaults: defaults})
+	const wantProblem = ""
+	env := outboxtest.New(t, outboxtest.Config{})
 	steps := []flow.Step[int]{flow.Sleep[int](time.Hour), flow.Await[int](shipped).AllowMore()}
 	runner := flow.New(env.Outbox, flow.Definition[int]{Name: "delivery", Steps: steps})
 	var gotFirst atomic.Bool

@@ -17,11 +17,11 @@ import (
 
 func TestDefaultsComeFromTheEnv(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Release: "0.7", Tenant: "tenant"}})
+	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Tenant: "tenant"}})
 	for name, c := range map[string]struct {
 		own    mesh.Defaults
 		tenant string
-	}{"inherited": {mesh.Defaults{}, "acme"}, "own": {mesh.Defaults{Release: "0.7"}, ""}} {
+	}{"inherited": {mesh.Defaults{}, "acme"}, "own": {mesh.Defaults{Tenant: "shop"}, ""}} {
 		sagas := sagatest.New(t, env, saga.Config{Defaults: c.own, Actions: saga.Actions{saga.Action[*sale, charge, int]{
 			Code: "charge", Retry: saga.Retry{Tries: 1},
 			Forward: func(context.Context, saga.Key, *sale, charge) (int, error) { return 1, nil },

@@ -12,7 +12,6 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 )
@@ -33,8 +32,7 @@ func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	cfg.Pool = env.Pool
 	cfg.Schema = env.Schema
 	cfg.Durable = true
-	inherited := meshaccess.Engine(env.Mesh).Bus.Defaults
-	cfg.Defaults = cmp.Or(cfg.Defaults, mesh.Defaults{Release: inherited.Release, Tenant: inherited.Tenant})
+	cfg.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, meshaccess.Engine(env.Mesh).Bus.Tenant)
 	if cfg.Slog == nil {
 		cfg.Logger = logging.Or(cfg.Logger, env.Logger)
 	}

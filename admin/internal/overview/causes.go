@@ -45,7 +45,7 @@ func (s *Handlers) eventCauses(ctx context.Context, o *draft, snap *snapshot.Sna
 		}
 	}
 	o.add(failureCauses(groups, snap.Owners(), t)...)
-	o.add(postponedCauses(groups, snap, facts)...)
+	o.add(postponedCauses(groups, snap)...)
 }
 
 // overdueCauses returns a cause for each group of overdue scheduled events. It reuses the code of waiting events,

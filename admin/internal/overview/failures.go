@@ -52,40 +52,17 @@ func failureCauses(groups []client.FailureGroup, owners map[string]string, t *sn
 }
 
 // postponedCauses returns a cause for each event type that a handler has postponed.
-func postponedCauses(groups []client.FailureGroup, snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []cause) {
+func postponedCauses(groups []client.FailureGroup, snap *snapshot.Snapshot) (causes []cause) {
 	for _, of := range byType(groups, snap.Owners(), func(g *client.FailureGroup) bool { return g.Planned > 0 }) {
-		sub := &mesh.SubscriptionState{Name: of.subscription}
-		if i := slices.IndexFunc(snap.Subscriptions, func(s mesh.SubscriptionState) bool { return s.Name == of.subscription }); i >= 0 {
-			sub = &snap.Subscriptions[i]
-		}
-		c := postponedCause(of.groups, of.subscription)
-		if facts.CountsPostponedAsRetrying(sub) {
-			c = asRetrying(&c, of)
-		}
-		causes = append(causes, newCause(eventsPostponed, c))
+		causes = append(causes, newCause(eventsPostponed, postponedCause(of.groups, of.subscription)))
 	}
 	return causes
 }
 
-// asRetrying returns the cause that monitors would get if the postponed events had failed. People still read that they
-// have not.
-func asRetrying(postponed *client.Cause, of typeGroups) client.Cause {
-	groups := slices.Clone(of.groups)
-	for i := range groups {
-		g := &groups[i]
-		g.Total = g.Planned
-		g.Planned, g.Exhausted = 0, 0
-	}
-	c := failureCause(groups, of.subscription, &snapshot.Tally{}).Cause
-	c.PlannedText = postponed.Text
-	c.Command = postponed.Command
-	return c
-}
-
-// eventsPostponed is the errorCode of a cause about postponed events, unless they count as retrying.
+// eventsPostponed is the errorCode of a cause about postponed events.
 const eventsPostponed = "events_postponed"
 
-func isPostponed(c *client.Cause) bool { return c.ErrorCode == eventsPostponed || c.PlannedText != "" }
+func isPostponed(c *client.Cause) bool { return c.ErrorCode == eventsPostponed }
 
 // IsOfRuns reports whether a cause counts events by the result of their last run. Its Source is then their outbox.
 func IsOfRuns(c *client.Cause) bool { return c.Code == client.EventsFailing || isPostponed(c) }

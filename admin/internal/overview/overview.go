@@ -201,7 +201,7 @@ func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot,
 	for _, list := range [][]client.Cause{o.Causes, o.Problems} {
 		for i := range list {
 			c := &list[i]
-			if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && !isPostponed(c) && sum.Groups > 1 {
+			if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
 				c.OfType = sum
 			}
 		}

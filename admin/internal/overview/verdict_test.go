@@ -60,7 +60,7 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []cause {
 	add(slowRelay(&snapshot.Snapshot{Relay: client.Relay{LeaseHolder: "a"}, OldestUnsent: time.Hour})...)
 	for _, g := range []client.FailureGroup{{Exhausted: 1, ErrorCode: "own"}, {ErrorCode: "own"}, {Total: 1, Planned: 1}, {ErrorCode: mesh.CodeNoHandler, FirstSeenAt: now.Add(-time.Hour)}} {
 		add(failureCauses([]client.FailureGroup{g}, nil, &snapshot.Tally{})...)
-		add(postponedCauses([]client.FailureGroup{g}, snap, facts)...)
+		add(postponedCauses([]client.FailureGroup{g}, snap)...)
 	}
 	for _, reason := range constantsBeside(t, "diagnose/overdue", "KeyTaken") {
 		add(overdueCauses([]overdue.Group{{Reason: reason}})...)

@@ -224,7 +224,6 @@ func (s *subject) retries() {
 		missing = nil
 	}
 	if failed <= 0 && len(missing) == 0 {
-		s.postponements()
 		return
 	}
 	c := Condition{State: Retrying, Level: Notice, Evidence: "has " + quantity.Of(failed, "retrying event"), Remedy: "`jetmesh overview` shows the errors"}
@@ -253,22 +252,6 @@ func (s *subject) retries() {
 		c.Evidence += "; no process has a handler for some"
 		c.Remedy = HandlerRemedy
 		c.Unhandled = true
-	}
-	s.add(c)
-}
-
-// postponements applies if all retrying events are postponed. It calls nobody.
-func (s *subject) postponements() {
-	if s.failures.Retrying == 0 || !s.CountsPostponedAsRetrying(s.sub) {
-		return
-	}
-	c := Condition{
-		State: Retrying, Level: Notice, Planned: true, Evidence: "has " + quantity.Of(s.failures.Retrying, "postponed event"),
-		Remedy: "`jetmesh overview` shows the reasons",
-	}
-	if d := s.sub.Durable; d != nil && d.Ordered { // its events are retrying only if they have failed earlier
-		c.State = Blocked
-		c.Remedy = "the service's log has the reasons"
 	}
 	s.add(c)
 }
@@ -302,7 +285,7 @@ func (s *subject) remedyOfCause(own string) string {
 		if c.Endpoint != "" && c.Replay == "" || c.Unhandled || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
 			return c.Remedy
 		}
-		if c.State == Blocked && !c.Planned {
+		if c.State == Blocked {
 			return c.Remedy + "; or " + own
 		}
 	}

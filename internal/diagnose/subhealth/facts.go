@@ -42,7 +42,6 @@ type Facts struct {
 	limitUse       map[string]limitUse
 	workedAt       map[string]workedAt
 	postponed      map[string]roster.Postponed // of ordered subscriptions
-	hasDefaults    map[string]bool             // all its running processes have mesh.Defaults; absent if none runs
 	crashes        map[string][]time.Time      // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -83,7 +82,6 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.workedAt = map[string]workedAt{}
 	f.postponed = roster.PostponedInOrder(processes, f.Now)
 	f.missing = roster.MissingHandlers(processes, f.Now)
-	f.hasDefaults = map[string]bool{}
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
 	f.services = servicesOf(processes, f.Now)
@@ -98,9 +96,6 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 				f.noteLimitUse(&sub)
 				if len(sub.ConnectionHolders) > 0 {
 					f.poolHolders[sub.Name] = sub.ConnectionHolders.String()
-				}
-				if all, known := f.hasDefaults[sub.Name]; all || !known {
-					f.hasDefaults[sub.Name] = p.Defaults != ""
 				}
 				if since, known := f.servedSince[sub.Name]; !known || p.StartedAt.Before(since) {
 					f.servedSince[sub.Name] = p.StartedAt
@@ -127,16 +122,6 @@ func (f *Facts) WaitsForConnections(subscription string) bool {
 // PostponedInOrder returns the events that an ordered subscription has postponed.
 func (f *Facts) PostponedInOrder(subscription string) roster.Postponed {
 	return f.postponed[subscription]
-}
-
-// CountsPostponedAsRetrying reports whether monitors must hear of a subscription's postponed events as they do of
-// failures. A program without Defaults may postpone during an outage, and rely on that.
-func (f *Facts) CountsPostponedAsRetrying(sub *mesh.SubscriptionState) bool {
-	hasDefaults, runs := f.hasDefaults[sub.Name]
-	if !runs && sub.Floor != nil {
-		hasDefaults = sub.Floor.Defaults != ""
-	}
-	return !hasDefaults
 }
 
 // SetSubscribers takes facts from the state of topics, which may be nil. Set Now first.

@@ -171,10 +171,6 @@ func (s *subject) hangingSlots() {
 			default:
 				continue
 			}
-			// Without Defaults, the Timeout is long and so are many jobs.
-			if p.Defaults == "" && !s.othersOvertake(b) {
-				continue
-			}
 			remedy := fmt.Sprintf("%s; to free a slot now, run `jetmesh events cancel %s` with `--retry` or `--skip`", slowRemedy, b.EventID)
 			if !slices.ContainsFunc(p.Running, func(run roster.Run) bool { return run.EventID == b.EventID && run.CanCancel }) {
 				remedy = slowRemedy + "; or restart that process"
@@ -187,18 +183,6 @@ func (s *subject) hangingSlots() {
 			}
 		}
 	}
-}
-
-// othersOvertake reports whether a process stands still while the others finish events quickly. Slow jobs would keep those
-// busy too.
-func (s *subject) othersOvertake(stuck roster.Busy) bool {
-	quickSlots := s.handlers[s.sub.Name]
-	for _, p := range s.troubled[s.sub.Name] {
-		if slices.ContainsFunc(p.Busy, func(b roster.Busy) bool { return b.Subscription == s.sub.Name }) {
-			quickSlots -= p.Subscription(s.sub.Name).Concurrency
-		}
-	}
-	return quickSlots > 0 && s.Now.Sub(s.sub.Durable.AckedAt) <= roster.BusyAfter && s.Now.Sub(stuck.Since) >= stalledAfter
 }
 
 // LongRun describes a handler of the subscription that has run for long, but is within its Timeout. It returns "" if there

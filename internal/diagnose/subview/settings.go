@@ -18,7 +18,7 @@ func settingsOf(subscription string, processes []roster.Process, now time.Time) 
 			continue
 		}
 		own := client.SubscriptionSettings{
-			Defaults: p.Defaults, TimeoutSeconds: info.Timeout.Seconds(), RetryForSeconds: info.RetryFor.Seconds(),
+			TimeoutSeconds: info.Timeout.Seconds(), RetryForSeconds: info.RetryFor.Seconds(),
 			MaxAttempts: max(info.MaxRetries, 1), Concurrency: info.Concurrency, SharedConnections: info.SharedConnections,
 			LimitConcurrency: info.LimitConcurrency, LimitRate: info.LimitRate,
 		}

@@ -11,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/diagnose/lasterror"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -24,11 +23,11 @@ type Bus struct {
 	JS       *natsconn.JS
 	Names    meshtype.Names
 	Log      zerolog.Logger
-	Instance string          // names this process in the delivery log
-	Service  string          // names the program that this process runs
-	Role     meshtype.Role   // "" if not configured
-	Tuning   tuning.Values   // may be changed until the mesh is first used
-	Defaults defaults.Values // likewise
+	Instance string        // names this process in the delivery log
+	Service  string        // names the program that this process runs
+	Role     meshtype.Role // "" if not configured
+	Tenant   string        // the header of mesh.Defaults; "" if none
+	Tuning   tuning.Values // may be changed until the mesh is first used
 	// Database takes the reports of lasting errors while NATS cannot. It may be nil, and may be set until the mesh runs.
 	Database lasterror.Database
 	// PartOf is the Instance of the application's mesh, if jetmesh has made this one beside it.

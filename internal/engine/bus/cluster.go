@@ -51,7 +51,7 @@ const (
 // of a lost store, and a process that exits meanwhile takes its application down.
 func (b *Bus) AwaitsStreams(err error) bool {
 	topology, ok := errors.AsType[*meshtype.TopologyError](err)
-	return b.Defaults.AwaitStreams && ok && topology.Missing
+	return ok && topology.Missing
 }
 
 // Unreachable reports whether the server is down or electing a leader, as opposed to refusing the request.

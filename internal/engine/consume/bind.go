@@ -203,15 +203,14 @@ func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 	return nil
 }
 
-// storeService names the service and its Defaults in the checkpoint, so that both are known when no process is left.
+// storeService names the service in the checkpoint, so that it is known when no process is left.
 func (r *runner) storeService(ctx context.Context) {
 	if r.binds > 1 {
 		return
 	}
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, r.durableName(), func(f *meshtype.Checkpoint, found bool) bool {
-		same := f.Service == r.bus.Service && f.Defaults == r.bus.Defaults.Release
+		same := f.Service == r.bus.Service
 		f.Service = r.bus.Service
-		f.Defaults = r.bus.Defaults.Release
 		return found && !same
 	})
 	if err != nil {

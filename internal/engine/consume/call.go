@@ -357,12 +357,8 @@ func (d *delivery) abandon(handlers context.Context) {
 	}
 	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
-	limit := d.r.sub.Timeout.String()
-	if d.r.bus.Defaults.Release != "" {
-		limit = "its Timeout of " + limit
-	}
 	go func() {
 		defer d.r.running.Done()
-		d.settle(handlers, invoke.Failed(event.CodeTimeout, "handler did not return within %s and ignores its context", limit))
+		d.settle(handlers, invoke.Failed(event.CodeTimeout, "handler did not return within its Timeout of %s and ignores its context", d.r.sub.Timeout))
 	}()
 }

@@ -2,7 +2,6 @@ package consume
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,8 +9,6 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/slowlock"
@@ -22,8 +19,7 @@ import (
 // An inbox drops an event whose key has a note. If the note is of an event that its outbox has lost, the key may stand for
 // a new action, and only an operator can tell what that means.
 //
-// With the defaults of 0.8 the event is exhausted. Otherwise it succeeds, and an exhausted copy takes its place: a dead
-// letter under an id of its own, which has no row. A replay of either runs the handler, and notes the event by its id.
+// So the event is exhausted. Its replay runs the handler, and notes the event by its id.
 
 // A clashError names the two events that have one key.
 type clashError struct{ key, earlier string }
@@ -50,13 +46,9 @@ func (d *delivery) overridesClash() bool {
 // checkRepeat returns the result of an event that its inbox has dropped. keys are those that the note may have.
 func (d *delivery) checkRepeat(ctx context.Context, keys []string) error {
 	clash, err := d.findClash(ctx, keys)
-	// Without room for a copy's record, only the event's own row can keep the clash.
-	if clash != nil && (d.r.bus.Defaults.ExhaustClashes || !d.r.ledger.HasRoom(ctx, d.r.bus.Log)) {
+	if clash != nil {
 		d.clash.Store(clash)
 		return &event.PermanentError{Err: clash}
-	}
-	if clash != nil {
-		err = d.keepDropped(ctx, clash)
 	}
 	if err != nil {
 		return &event.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", sibling.ErrOutage, err)}
@@ -103,36 +95,6 @@ func timeOfID(id string) time.Time {
 		return time.Time{}
 	}
 	return time.Unix(parsed.Time().UnixTime())
-}
-
-// copyIDs is the namespace of the ids of dropped events' copies.
-var copyIDs = uuid.MustParse("5f0f6f0e-7c1b-4b6a-9d55-0c8a4c1de2a7")
-
-// keepDropped stores the exhausted copy of a dropped event. It is safe to repeat.
-func (d *delivery) keepDropped(ctx context.Context, clash *clashError) error {
-	kept := d.event
-	kept.ID = uuid.NewSHA1(copyIDs, []byte(d.event.ID)).String()
-	kept.Generation, kept.Failures, kept.LastAttempt = 0, 0, 0
-	rec, revision, err := d.r.ledger.Record(ctx, d.r.sub.Name, kept.ID)
-	if err != nil || rec != nil && (rec.Generation > 0 || !rec.Exhausted) { // an operator has decided
-		return err
-	}
-	if rec == nil {
-		rec = ledger.NewRecord(&kept, d.r.sub.Name, d.r.bus.Now())
-		rec.UpdatedAt = rec.CreatedAt
-		rec.MaxRetries = d.r.sub.retries(&kept)
-		rec.ClashesWith = clash.earlier
-		rec.StandsFor = d.event.ID
-		f := invoke.Failed(action.CodeClash, "%s", clash.Error())
-		f.Permanent = true
-		ledger.Conclude(rec, meshtype.Attempt{Number: 1, Instance: d.r.bus.Instance, StartedAt: d.startedAt}, f, d.r.sub.Backoff)
-		if _, err := d.r.ledger.StoreOnce(ctx, rec, revision); err != nil && !errors.Is(err, meshtype.ErrConflict) {
-			return err
-		}
-	}
-	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).Str("earlier_event_id", clash.earlier).
-		Msg("an event was dropped, because a lost event has had its key; it is kept as a dead letter")
-	return d.r.dead.Bury(ctx, &kept, rec, d.meta.Sequence.Stream)
 }
 
 // A rewindCache lets the events that are dropped at the same time share one read.

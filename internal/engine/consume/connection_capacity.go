@@ -9,22 +9,16 @@ import (
 
 // A sizedDatabase is a [sibling.Database] that can report the size of its connection pool.
 type sizedDatabase interface {
-	// Capacity returns a comparable value that identifies the pool, and the pool's maximum number of connections. The
-	// maximum is 0 if it is unknown.
+	// Capacity returns a comparable value that identifies the pool, whatever wraps it, and the pool's maximum number of
+	// connections. The maximum is 0 if it is unknown.
 	Capacity() (pool any, connections int)
-	// InnerCapacity is Capacity with one identity for a pool and its wrappers.
-	InnerCapacity() (pool any, connections int)
 }
 
-func capacity(db sibling.Database, inner bool) (pool any, connections int) {
-	sized, ok := db.(sizedDatabase)
-	switch {
-	case !ok:
-		return nil, 0
-	case inner:
-		return sized.InnerCapacity()
+func capacity(db sibling.Database) (pool any, connections int) {
+	if sized, ok := db.(sizedDatabase); ok {
+		return sized.Capacity()
 	}
-	return sized.Capacity()
+	return nil, 0
 }
 
 // limitedCalls is [Subscription.calls] within the subscription's Limit.
@@ -46,7 +40,7 @@ func (pool *Pool) warnOfSmallPools(subs []*Subscription) {
 	demands := map[any]demand{}
 	for _, s := range subs {
 		for route, db := range s.Databases {
-			id, connections := capacity(db, pool.bus.Defaults.SharePools)
+			id, connections := capacity(db)
 			d := demands[id]
 			if connections == 0 || slices.Contains(d.subscriptions, s.Name) {
 				continue

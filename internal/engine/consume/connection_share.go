@@ -77,7 +77,7 @@ func (s *Subscription) joinSharesLocked() (members []*shareMember) {
 	s.members = map[Route]*shareMember{}
 	byPool := map[any]*shareMember{}
 	for route, db := range s.Databases {
-		pool, connections := capacity(db, true)
+		pool, connections := capacity(db)
 		if connections == 0 {
 			continue
 		}

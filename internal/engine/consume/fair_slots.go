@@ -4,8 +4,6 @@ import (
 	"context"
 	"maps"
 	"time"
-
-	"jetmesh/internal/engine/invoke"
 )
 
 // With FairBy, a process shares its slots among tenants, so that one tenant's hanging calls do not stop the others:
@@ -21,8 +19,7 @@ const (
 	slowCall = time.Second
 	// A tenant is failing after so many slow calls in a row have failed, until a call succeeds.
 	failingAfter = 2
-	// tenantMemory is how long a runner remembers that tenants compete, or that one is failing. It outlasts the default
-	// Timeout.
+	// tenantMemory is how long a runner remembers that a tenant is failing.
 	tenantMemory = 15 * time.Minute
 )
 
@@ -35,9 +32,6 @@ type slotShares struct {
 	// unstarted counts the slots of retries and surplus messages that wait for their record, a permit, a connection or
 	// a batch. They have a bound of their own, since the next message that is pulled must wait behind them.
 	unstarted int
-
-	lastTenant *tenant
-	competedAt time.Time // when a delivery last followed one of another tenant; zero if that is long ago
 }
 
 // A slotShare says how a delivery counts in [slotShares] and for its tenant. The slots' mutex guards the flags.
@@ -47,9 +41,9 @@ type slotShare struct {
 	inSlot, isRetry, isUnstarted bool
 }
 
-func newSlotShares(sub *Subscription, keepsReserve bool) slotShares {
+func newSlotShares(sub *Subscription) slotShares {
 	shares := slotShares{capacity: sub.capacity()}
-	if keepsReserve && sub.FairBy != "" && sub.Batches == nil && shares.capacity >= 4 {
+	if sub.FairBy != "" && sub.Batches == nil && shares.capacity >= 4 {
 		shares.reserve = max(shares.capacity/8, 1)
 	}
 	return shares
@@ -63,7 +57,7 @@ func (s *Subscription) capacity() int {
 	}
 	pools := map[any]int{}
 	for _, db := range s.Databases {
-		pool, connections := capacity(db, true)
+		pool, connections := capacity(db)
 		if connections == 0 {
 			return n
 		}
@@ -82,21 +76,13 @@ func (h *slotShares) half() int { return max(h.capacity/2, 1) }
 func (t *tenant) isFailing() bool { return t.slowFailures >= failingAfter }
 func (t *tenant) isSlow() bool    { return t.hasSlowCall || t.isFailing() }
 
-// sharesLocked reports whether a slot may stay idle while a first attempt waits. A lone tenant gets all slots, unless the
-// defaults say otherwise. Batches mix tenants.
-func (s *slots) sharesLocked() bool {
-	competes := !s.shares.competedAt.IsZero()
-	return s.r.sub.FairBy != "" && s.r.sub.Batches == nil && (competes || s.r.bus.Defaults.ReserveSlots)
-}
+// sharesLocked reports whether a slot may stay idle while a first attempt waits. Batches mix tenants.
+func (s *slots) sharesLocked() bool { return s.r.sub.FairBy != "" && s.r.sub.Batches == nil }
 
 // queueLocked lets a delivery wait for a slot.
 func (s *slots) queueLocked(d *delivery, name string, retry bool) {
 	t := s.waiting.tenant(name)
 	d.share.tenant = t
-	if last := s.shares.lastTenant; last != nil && last.name != t.name {
-		s.shares.competedAt = time.Now()
-	}
-	s.shares.lastTenant = t
 	s.waiting.change(t, func() {
 		switch {
 		case retry:
@@ -192,14 +178,6 @@ func (s *slots) countShareLocked(d *delivery, sign int) {
 	}
 }
 
-// countsAgainstTenant reports whether a call's result is a failure for rule 3. Only with Defaults, a postponement is one.
-func (r *runner) countsAgainstTenant(f *invoke.Failure) bool {
-	if isPostponed(f) {
-		return r.bus.Defaults.Release != ""
-	}
-	return f != nil
-}
-
 // noteResult records how a call has ended, before its slot goes to the next delivery.
 func (s *slots) noteResult(d *delivery, failed bool) {
 	if s.r.sub.FairBy == "" {
@@ -237,9 +215,6 @@ func (s *slots) reviewTenants(handlers context.Context, deliveries []*delivery, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now.Sub(s.shares.competedAt) > tenantMemory {
-		s.shares.competedAt = time.Time{}
-	}
 	maps.DeleteFunc(s.waiting.byName, func(_ string, t *tenant) bool {
 		t.hasSlowCall = t.abandoned > 0
 		return t.waiting()+t.running() == 0 && (t.slowFailures == 0 || now.Sub(t.failedAt) > tenantMemory)

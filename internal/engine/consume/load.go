@@ -43,11 +43,7 @@ func (m *loadMeter) noteRun(took time.Duration, succeeded bool) {
 }
 
 // noteWorking records that the handlers have shown no sign of an outage until now.
-func (r *runner) noteWorking() {
-	if r.bus.Defaults.AlertEarly {
-		r.load.workedAt.Store(r.bus.Now().UnixNano())
-	}
-}
+func (r *runner) noteWorking() { r.load.workedAt.Store(r.bus.Now().UnixNano()) }
 
 // meanRunTime is that of all successes so far, or 0. Runs that hung until they were ended must not make a hang look usual.
 func (m *loadMeter) meanRunTime() time.Duration {

@@ -86,9 +86,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	defer pool.bus.LogDenials(func() { pool.denied.Store(true) })()
 	defer pool.flood.Flush()
 	pool.meters.foldEventTypes(subs, pool.cfg.MetricEventTypes)
-	if pool.bus.Defaults.SharePools {
-		defer sharePools(subs)()
-	}
+	defer sharePools(subs)()
 	pool.warnOfSmallPools(subs)
 	marked := subs
 	if pool.bus.Tuning.NoRestoreMarks {

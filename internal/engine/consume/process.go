@@ -24,7 +24,6 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC()}
 	p.Build = version.Build()
-	p.Defaults = pool.bus.Defaults.Release
 	p.Service = pool.bus.Service
 	p.StoreVersion = roster.StoreVersion
 	for _, s := range subs {

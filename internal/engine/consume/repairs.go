@@ -39,7 +39,7 @@ func (pool *Pool) makeMarkKeepers(subs []*Subscription) {
 // event from the processes on another database.
 func (pool *Pool) noteCanWait(s *Subscription) {
 	runsFlows := slices.ContainsFunc(s.Consumers(), func(c string) bool { return strings.HasPrefix(c, sibling.FlowConsumerPrefix) })
-	pool.keepers.SetCanWait(s.Name, pool.bus.Defaults.AwaitRepair && !s.Tap && (s.Ordered || runsFlows))
+	pool.keepers.SetCanWait(s.Name, !s.Tap && (s.Ordered || runsFlows))
 }
 
 const repairPollInterval = 2 * time.Second
@@ -122,7 +122,7 @@ func (d *delivery) isRefill() bool {
 
 // ComparesMark implements [sibling.Recall].
 func (w *connectionWait) ComparesMark() bool {
-	return w.d.r.bus.Defaults.AwaitRepair && w.d.r.pool.keepers.CanWait(w.d.r.sub.Name)
+	return w.d.r.pool.keepers.CanWait(w.d.r.sub.Name)
 }
 
 // AwaitsRepair implements [sibling.Recall]. The repairs may have changed while the event waited for its connection. They

@@ -74,7 +74,7 @@ func (d *delivery) countOvertime(rec *meshtype.Record) {
 // restartRetries forgets the failures before a postponement, since the handler works again. Otherwise the scattered
 // failures of a polling job would add up to an outage. It reports whether it has changed the record.
 func (d *delivery) restartRetries(rec *meshtype.Record) bool {
-	if !d.r.bus.Defaults.RestartRetries || d.retryFor() == 0 || rec.RetryCount == rec.RetriesBefore {
+	if d.retryFor() == 0 || rec.RetryCount == rec.RetriesBefore {
 		return false
 	}
 	rec.RetriesBefore = rec.RetryCount

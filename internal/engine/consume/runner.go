@@ -96,7 +96,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.slots.r = r
 	r.slots.freed = make(chan struct{}, 1)
 	r.slots.surplus.blocked = make(chan struct{}, 1)
-	r.slots.shares = newSlotShares(sub, r.bus.Defaults.ReserveSlots)
+	r.slots.shares = newSlotShares(sub)
 	r.heartbeats.ackWait = sub.AckWait
 	r.heartbeats.last = r.began
 	r.suspects.slots = &r.slots

@@ -45,7 +45,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 			d.r.pool.keepers.NoteSuccess(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, d.meta.Sequence.Stream)
 		}
 		if d.deadline.Load() != 0 && handlers.Err() == nil { // the handler has run, and was not cancelled
-			d.r.slots.noteResult(d, d.r.countsAgainstTenant(d.failure))
+			d.r.slots.noteResult(d, d.failure != nil)
 		}
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
 			state = d.r.slots.leaveSlot(handlers, d)

@@ -97,7 +97,6 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	}
 	next := checkpoint
 	next.Service = cmp.Or(next.Service, r.bus.Service)
-	next.Defaults = r.bus.Defaults.Release
 	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
 	if moved {
 		registry.SetPosition(&next, d, stream.CachedInfo())
@@ -108,8 +107,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 			return info, err
 		}
 	}
-	sameProgram := next.Service == checkpoint.Service && next.Defaults == checkpoint.Defaults
-	if !moved && sameProgram && next.Ahead == nil && checkpoint.Ahead == nil {
+	if !moved && next.Service == checkpoint.Service && next.Ahead == nil && checkpoint.Ahead == nil {
 		return info, nil
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)

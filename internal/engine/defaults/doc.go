@@ -1,2 +1,2 @@
-// Package defaults holds the values that a program chooses with mesh.Defaults. A release's values never change.
+// Package defaults holds the default values that subscribers, sagas and commands share.
 package defaults

@@ -13,7 +13,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/spans"
@@ -147,11 +146,7 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	f := classify(err) // inside the recover, because an error's methods may panic too
 	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, sibling.ErrNotCalled) && f.Code != sibling.CodeCommittedEarly {
 		f.Code = event.CodeTimeout
-		setting := "timeout" // operators' filters and rules may match the released text
-		if defaults.From(ctx).Release != "" {
-			setting = "Timeout"
-		}
-		f.Text = fmt.Sprintf("handler ran into its %s of %s: %s", setting, timeout, f.Text)
+		f.Text = fmt.Sprintf("handler ran into its Timeout of %s: %s", timeout, f.Text)
 		f.Postponed = false
 	}
 	*failed = f

@@ -54,6 +54,8 @@ type Values struct {
 
 	// NoRestoreMarks keeps a process from marking its handlers' databases, so a restore goes unnoticed.
 	NoRestoreMarks bool
+	// NoLongWaits turns the default RetryFor and AwaitHandler of commands off, for package outboxtest.
+	NoLongWaits bool
 }
 
 // Default returns the values that users get.

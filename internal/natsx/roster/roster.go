@@ -33,8 +33,6 @@ type Process struct {
 	Busy          []Busy             `json:"working,omitempty"`
 	Running       []Run              `json:"runs,omitempty"` // up to MaxRuns, the longest first
 
-	Defaults string `json:"defaults,omitempty"` // the Release of its mesh.Defaults
-
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
 

@@ -2,8 +2,6 @@ package logging
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 
@@ -27,8 +25,7 @@ func From(ctx context.Context) *zerolog.Logger {
 	return zerolog.Ctx(ctx)
 }
 
-// Configured returns the first logger that exists: that of [With], the oldest of [Share], that of slog.SetDefault, or
-// [Default].
+// Configured returns the first logger that exists: that of [With], the oldest of [Share], or [Default].
 func Configured(ctx context.Context) *zerolog.Logger {
 	if log, ok := ctx.Value(loggerKey{}).(*zerolog.Logger); ok {
 		return log
@@ -37,9 +34,6 @@ func Configured(ctx context.Context) *zerolog.Logger {
 	defer shared.Unlock()
 	if len(shared.logs) > 0 {
 		return shared.logs[0]
-	}
-	if fmt.Sprintf("%T", slog.Default().Handler()) != "*slog.defaultHandler" { // slog has no other way to tell
-		return new(FromSlog(slog.Default()))
 	}
 	return new(Default())
 }

@@ -1,10 +1,8 @@
 package logging
 
 import (
-	"io"
-	"os"
+	"log/slog"
 	"reflect"
-	"time"
 
 	"github.com/rs/zerolog"
 )
@@ -20,11 +18,5 @@ func Or(log, fallback zerolog.Logger) zerolog.Logger {
 	return log
 }
 
-// Default writes warnings and errors to stderr: as text on a terminal, as JSON elsewhere.
-func Default() zerolog.Logger {
-	var out io.Writer = os.Stderr
-	if info, err := os.Stderr.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-		out = zerolog.ConsoleWriter{Out: out, TimeFormat: time.TimeOnly, NoColor: true}
-	}
-	return zerolog.New(out).Level(zerolog.WarnLevel).With().Timestamp().Logger()
-}
+// Default is the logger of a component that was given none. It writes warnings and errors to slog.Default().
+func Default() zerolog.Logger { return FromSlog(slog.Default()).Level(zerolog.WarnLevel) }

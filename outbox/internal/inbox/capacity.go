@@ -7,9 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Capacity returns an identity of the handler's pool, and its limit of connections. The limit is 0 for a single
-// connection, a pool without a limit, or a type that hides its pool.
-func (db *DB[Tx]) Capacity() (pool any, connections int) {
+// outerCapacity is [DB.Capacity], but does not look into a user's wrapper.
+func (db *DB[Tx]) outerCapacity() (pool any, connections int) {
 	defer func() {
 		if recover() != nil { // a user's type around a nil pool: its deliveries report that
 			pool = db
@@ -31,10 +30,11 @@ func (db *DB[Tx]) Capacity() (pool any, connections int) {
 	return db.Pool, connections
 }
 
-// InnerCapacity is [DB.Capacity], but identifies a wrapper by the pgx pool in it. Otherwise each wrapper's handlers
-// would get a share of their own.
-func (db *DB[Tx]) InnerCapacity() (pool any, connections int) {
-	pool, connections = db.Capacity()
+// Capacity returns an identity of the handler's pool, and its limit of connections. The limit is 0 for a single
+// connection, a pool without a limit, or a type that hides its pool. A wrapper is identified by the pgx pool in it, or
+// each wrapper's handlers would get a share of their own.
+func (db *DB[Tx]) Capacity() (pool any, connections int) {
+	pool, connections = db.outerCapacity()
 	if inner := poolIn(reflect.Indirect(reflect.ValueOf(db.Pool))); inner != nil {
 		return inner, connections
 	}

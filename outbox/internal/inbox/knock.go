@@ -20,7 +20,7 @@ func (db *DB[Tx]) Knock(ctx context.Context) error {
 }
 
 func (db *DB[Tx]) knock(ctx context.Context) error {
-	pool, _ := db.InnerCapacity()
+	pool, _ := db.Capacity()
 	if p, ok := pool.(*pgxpool.Pool); ok {
 		return pooler.Knock(ctx, p.Config())
 	}

@@ -93,20 +93,18 @@ func (g *gateway) slotsInUse(seconds time.Duration) float64 {
 
 func TestHangingTenantsLeaveTheOthersTheirShare(t *testing.T) {
 	for name, c := range map[string]struct {
-		release string
 		hanging int
 		pool    int32
 		ordered bool
 		usable  float64
 	}{
-		"one":                     {hanging: 1, usable: 16},
-		"five, ordered, defaults": {hanging: 5, ordered: true, release: "0.7", usable: 14},
-		"five, on a small pool":   {hanging: 5, pool: 8, usable: 8},
+		"one":                   {hanging: 1, usable: 14},
+		"five, ordered":         {hanging: 5, ordered: true, usable: 14},
+		"five, on a small pool": {hanging: 5, pool: 8, usable: 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inShop(t, func(s *shop) {
 				g := &gateway{shop: s}
-				s.Mesh.Defaults.Release = c.release
 				sub := mesh.Handle(placed.For("billing"), g.call)
 				if c.pool > 0 {
 					sub = outbox.Handle(outbox.New(s.poolOf(c.pool)), placed.For("billing"), func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[int]) error {
@@ -165,68 +163,51 @@ func TestHangingTenantsLeaveTheOthersTheirShare(t *testing.T) {
 	}
 }
 
-func TestOnlyTheDefaultsKeepSlotsFromALoneTenant(t *testing.T) {
-	for release, want := range map[string]struct{ healthy, failing int64 }{"": {16, 16}, "0.7": {14, 8}} {
-		t.Run("release "+release, func(t *testing.T) {
-			inShop(t, func(s *shop) {
-				g := &gateway{shop: s}
-				s.Mesh.Defaults.Release = release
-				g.serve(mesh.Handle(placed.For("billing"), g.call))
-				s.write("hanging", "", 450)
-				expectMost := func(when string, want int64) {
-					g.most.Store(0)
-					time.Sleep(gatewayTimeout + time.Second/2)
-					if got := g.most.Load(); got != want {
-						s.t.Errorf("%s, the tenant has had %d slots, want %d", when, got, want)
-					}
-				}
-				expectMost("at first", want.healthy)
-				time.Sleep(gatewayTimeout)
-				expectMost("while it fails", want.failing)
-				g.mended.Store(true)
-				time.Sleep(gatewayTimeout)
-				expectMost("after its recovery", want.healthy)
-				s.expectAllHandledOnce()
-			})
-		})
-	}
+func TestSlotsAreKeptFromALoneTenant(t *testing.T) {
+	inShop(t, func(s *shop) {
+		g := &gateway{shop: s}
+		g.serve(mesh.Handle(placed.For("billing"), g.call))
+		s.write("hanging", "", 450)
+		expectMost := func(when string, want int64) {
+			g.most.Store(0)
+			time.Sleep(gatewayTimeout + time.Second/2)
+			if got := g.most.Load(); got != want {
+				s.t.Errorf("%s, the tenant has had %d slots, want %d", when, got, want)
+			}
+		}
+		expectMost("at first", 14)
+		time.Sleep(gatewayTimeout)
+		expectMost("while it fails", 8)
+		g.mended.Store(true)
+		time.Sleep(gatewayTimeout)
+		expectMost("after its recovery", 14)
+		s.expectAllHandledOnce()
+	})
 }
 
-func TestSlowPollsThatPostponeAreFailuresOnlyWithDefaults(t *testing.T) {
-	for name, c := range map[string]struct {
-		release string
-		slots   int64
-	}{
-		"plain":    {slots: 16},
-		"defaults": {release: "0.7", slots: 8},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inShop(t, func(s *shop) {
-				g := &gateway{shop: s}
-				s.Mesh.Defaults.Release = c.release
-				g.serve(mesh.Handle(placed.For("billing"), func(ctx context.Context, d mesh.Delivery[int]) error {
-					poll, cancel := context.WithTimeout(ctx, 1200*time.Millisecond)
-					defer cancel()
-					return mesh.Postpone(time.Hour, g.call(poll, d))
-				}))
-				s.write("hanging0", "", 60)
-				s.write("hanging1", "", 60)
-				time.Sleep(4 * time.Second)
-				g.most.Store(0)
-				time.Sleep(2 * time.Second)
-				if got := g.most.Load(); got != c.slots {
-					s.t.Errorf("the polls have had %d slots, want %d", got, c.slots)
-				}
-			})
-		})
-	}
+func TestSlowPollsThatPostponeCountAsFailures(t *testing.T) {
+	inShop(t, func(s *shop) {
+		g := &gateway{shop: s}
+		g.serve(mesh.Handle(placed.For("billing"), func(ctx context.Context, d mesh.Delivery[int]) error {
+			poll, cancel := context.WithTimeout(ctx, 1200*time.Millisecond)
+			defer cancel()
+			return mesh.Postpone(time.Hour, g.call(poll, d))
+		}))
+		s.write("hanging0", "", 60)
+		s.write("hanging1", "", 60)
+		time.Sleep(4 * time.Second)
+		g.most.Store(0)
+		time.Sleep(2 * time.Second)
+		if got := g.most.Load(); got != 8 {
+			s.t.Errorf("the polls have had %d slots, want 8", got)
+		}
+	})
 }
 
 // The relay bounds a tenant's messages in all processes together, so a process that hangs must not collect them.
 func TestProcessThatHangsLeavesATenantsEventsToTheOthers(t *testing.T) {
 	inShop(t, func(s *shop) {
 		g := &gateway{shop: s}
-		s.Mesh.Defaults.Release = "0.7"
 		s.Mesh.DrainTimeout = time.Second
 		broken := mesh.Handle(placed.For("billing"), func(ctx context.Context, _ mesh.Delivery[int]) error {
 			<-ctx.Done()
@@ -246,7 +227,6 @@ func TestProcessThatHangsLeavesATenantsEventsToTheOthers(t *testing.T) {
 func TestQuietTenantPassesTenantsThatHangInEveryProcess(t *testing.T) {
 	inShop(t, func(s *shop) {
 		g := &gateway{shop: s}
-		s.Mesh.Defaults.Release = "0.7"
 		s.Mesh.DrainTimeout = time.Second
 		second := mesh.Handle(placed.For("billing"), g.call)
 		second.FairBy = "tenant"
@@ -269,7 +249,7 @@ func TestQuietTenantPassesTenantsThatHangInEveryProcess(t *testing.T) {
 // The process holds the whole backlog, which NATS cannot tell from the followers of the retrying event.
 func TestOrderedBacklogOfASlowTenantIsCalledBehind(t *testing.T) {
 	inShop(t, func(s *shop) {
-		s.Mesh.Defaults = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
+		s.Mesh.Defaults = mesh.Defaults{Tenant: "tenant"}
 		s.Mesh.DrainTimeout = time.Second
 		sub := mesh.Handle(placed.For("billing"), func(_ context.Context, d mesh.Delivery[int]) error {
 			if d.Headers["tenant"] == "broken" {
@@ -325,7 +305,6 @@ func TestSlotsAreNotKeptIdleOnceTheSurplusIsFull(t *testing.T) {
 func TestTenantGoesOnAfterItsUnackedEventsWereSkipped(t *testing.T) {
 	inShop(t, func(s *shop) {
 		g := &gateway{shop: s}
-		s.Mesh.Defaults.Release = "0.7"
 		m := g.serve(mesh.Handle(placed.For("billing"), g.call))
 		s.write("hanging", "", 150)
 		time.Sleep(3 * time.Second)

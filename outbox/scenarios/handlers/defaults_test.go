@@ -26,12 +26,11 @@ import (
 	"jetmesh/outbox"
 )
 
-// withDefaults runs a test on fake time, with the defaults of 0.7 and a relay.
-func withDefaults(t *testing.T, test func(*testing.T, *meshtest.Env)) {
+// withRelay runs a test on fake time, with a relay.
+func withRelay(t *testing.T, test func(*testing.T, *meshtest.Env)) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
-		env.Mesh.Defaults = mesh.Defaults{Release: "0.7"}
 		env.Relay(outbox.RelayConfig{})
 		test(t, env)
 	})
@@ -61,7 +60,7 @@ func hangUntilCutOff(ctx context.Context) error {
 }
 
 func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		check := func(wantAdvice bool, want string, subs ...mesh.Subscription) {
 			t.Helper()
 			log, m, stop := handleLogged(env, subs...)
@@ -107,15 +106,12 @@ func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
 		check(false, "a 30s 1h 2/2 tenant, b 60s 0h 1/0 shop", on("a"), on("b"), sibling)
 		sibling.Concurrency = 3
 		check(true, "a 30s 1h 1/1 tenant, b 60s 0h 3/0 shop", on("a"), on("b"), sibling)
-
-		env.Mesh = mesh.Config{}
-		check(true, "a 600s 0h 16/0", on("a"))
 	})
 }
 
 // Each handler needs a second connection, and the last ones wait for longer than their Timeout and their AckWait.
 func TestDefaultsLeaveAConnectionAndWaitingCostsNothing(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		var running atomic.Int64
 		slow := func(ctx context.Context) error {
@@ -134,7 +130,7 @@ func TestDefaultsLeaveAConnectionAndWaitingCostsNothing(t *testing.T) {
 }
 
 func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		env.Mesh.DrainTimeout = time.Second
 		var began, ended, blamed atomic.Int64
@@ -176,7 +172,7 @@ func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
 
 // A restarted process does not know yet whose calls hang. The subscriber "some" calls out for every third event.
 func TestQuickSubscriberWaitsOnlyOnceAfterARestartInAHang(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		env.Mesh.DrainTimeout = time.Second
 		var calls, ended atomic.Int64
@@ -223,7 +219,7 @@ func TestQuickSubscriberWaitsOnlyOnceAfterARestartInAHang(t *testing.T) {
 }
 
 func TestDefaultsCutOffAHangingCallAndNameTheTimeout(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		env.Mesh.DrainTimeout = time.Second
 		env.Handle(subscriberOn(pool, "a", hangUntilCutOff), subscriberOn(pool, "deaf", func(context.Context) error { return hangUntilCutOff(t.Context()) }))
@@ -236,7 +232,7 @@ func TestDefaultsCutOffAHangingCallAndNameTheTimeout(t *testing.T) {
 }
 
 func TestDefaultsDoNotBlameThePoolForAnOutage(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		var up atomic.Bool
 		cfg := env.Pool.Config()
 		cfg.MaxConns = 2

@@ -25,7 +25,7 @@ func writeForTenant(env *meshtest.Env, n int, consumer, tenant string) {
 }
 
 func TestTenantThatHangsInTwoSubscribersLeavesThePoolToOthers(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		const timeout = 30 * time.Second
 		env.Mesh.Defaults.Tenant = "tenant"
 		env.Mesh.DrainTimeout = time.Second
@@ -78,7 +78,7 @@ func TestTenantThatHangsInTwoSubscribersLeavesThePoolToOthers(t *testing.T) {
 func TestQuickCallsPassTheBacklogsOfSlowerSubscribers(t *testing.T) {
 	for _, tenant := range []string{"", "tenant"} {
 		t.Run("Tenant="+tenant, func(t *testing.T) {
-			withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+			withRelay(t, func(t *testing.T, env *meshtest.Env) {
 				env.Mesh.Defaults.Tenant = tenant
 				pool := poolOf(t, env, 4)
 				var handled atomic.Int64
@@ -105,7 +105,7 @@ func TestQuickCallsPassTheBacklogsOfSlowerSubscribers(t *testing.T) {
 }
 
 func TestSubscriberWhoseSlotsThePoolHasSetNamesItselfAsTheHolder(t *testing.T) {
-	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		env.Handle(subscriberOn(poolOf(t, env, 4), "a", func(ctx context.Context) error { return retry.Sleep(ctx, 2*time.Second) }))
 		writeToEach(env, 300, "a")
 		time.Sleep(90 * time.Second)

@@ -18,9 +18,8 @@ import (
 )
 
 // poll runs a job that postpones its event, and fails every fifth call, or always once down is set.
-func poll(t *testing.T, release string, ordered bool, down *atomic.Bool) (*meshtest.Env, *mesh.Mesh) {
+func poll(t *testing.T, ordered bool, down *atomic.Bool) (*meshtest.Env, *mesh.Mesh) {
 	env := meshtest.On(t, faketime.Pool(t), faketime.NATS(t, natsd.Config{}).Conn())
-	env.Mesh.Defaults.Release = release
 	var calls atomic.Int64
 	sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		if calls.Add(1)%5 == 0 || down.Load() {
@@ -43,7 +42,7 @@ func TestScatteredFailuresOfAPollingJobDoNotAddUp(t *testing.T) {
 			t.Parallel()
 			faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 				var down atomic.Bool
-				env, m := poll(t, "0.8", ordered, &down)
+				env, m := poll(t, ordered, &down)
 				for range 30 {
 					time.Sleep(7 * time.Second)
 					if h := healthByName(t, env, m)["export"]; h.Level == subhealth.Attention {
@@ -62,15 +61,4 @@ func TestScatteredFailuresOfAPollingJobDoNotAddUp(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestScatteredFailuresAddUpWithTheDefaultsOf07(t *testing.T) {
-	t.Parallel()
-	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		env, m := poll(t, "0.7", false, new(atomic.Bool))
-		time.Sleep(210 * time.Second)
-		if h := healthByName(t, env, m)["export"]; h.Exhausted != 1 {
-			t.Errorf("want an exhausted event, got %+v", h)
-		}
-	})
 }

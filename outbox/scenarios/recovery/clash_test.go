@@ -18,7 +18,6 @@ import (
 	"jetmesh/internal/engine/action"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/testkit/fixture"
@@ -111,14 +110,10 @@ func enterAll(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 }
 
 func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
-	for _, c := range []struct {
-		release            string
-		publishes, batches bool
-	}{{"0.8", true, false}, {"0.8", false, true}, {"0.7", false, false}, {"", true, true}} {
+	for _, c := range []struct{ publishes, batches bool }{{true, false}, {false, true}, {false, false}, {true, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
 				s.publishes = c.publishes
-				s.billing.Mesh.Defaults.Release = c.release
 				s.shop.Relay(outbox.RelayConfig{})
 				route := charged
 				if c.publishes {
@@ -144,7 +139,7 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 				if len(clashes) != 2 || !slices.Equal(clashes, s.clashes(s.operator())) {
 					s.t.Fatalf("got the clashes %+v, want those of orders 2 and 3 on both databases", clashes)
 				}
-				if failed := s.shop.Count(outbox.StatusFailed); failed != map[bool]int{true: 2}[c.release == "0.8"] {
+				if failed := s.shop.Count(outbox.StatusFailed); failed != 2 {
 					s.t.Errorf("%d events are exhausted", failed)
 				}
 				v, err := repair.FindVanished(s.t.Context(), op, time.Time{})
@@ -157,15 +152,9 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 					s.t.Errorf("%d outboxes keep their alarm after recover", n)
 				}
 
-				if c.release == "0.8" {
-					_, err = op.Replay(s.t.Context(), clashes[0].EventID, outbox.Action{})
-					requireNoError(s.t, err)
-					_, err = op.Skip(s.t.Context(), clashes[1].EventID, outbox.Action{})
-				} else {
-					_, err = op.ReplayDead(s.t.Context(), clashes[0].DeadLetter, outbox.Action{})
-					requireNoError(s.t, err)
-					err = upkeep.Discard(s.t.Context(), op.Mesh, clashes[1].DeadLetter, "anna")
-				}
+				_, err = op.Replay(s.t.Context(), clashes[0].EventID, outbox.Action{})
+				requireNoError(s.t, err)
+				_, err = op.Skip(s.t.Context(), clashes[1].EventID, outbox.Action{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 21, 30, 40, 50)
 
@@ -182,7 +171,6 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 
 func TestReplayOfAClashOutlastsFailedAttempts(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		var runs atomic.Int32
 		sub := outbox.Handle(outbox.New(s.billing.Pool), charged, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
@@ -207,7 +195,6 @@ func TestReplayOfAClashOutlastsFailedAttempts(t *testing.T) {
 
 func TestReusedKeyIsNoClashWithoutALossOfItsEvent(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		s.start(s.subscription())
 		purge := func(order int) {
@@ -236,7 +223,6 @@ func TestReusedKeyIsNoClashWithoutALossOfItsEvent(t *testing.T) {
 // Billing numbers its invoices, and writes each in two steps. After its restore, both events get new ids and payloads.
 func TestEventThatHandlersWriteAgainKeepsItsActionAndIsNoClash(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.shop.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		s.billing.Relay(outbox.RelayConfig{})
 		box := outbox.New(s.billing.Pool)

@@ -45,7 +45,6 @@ type restoredFlows struct {
 func withFlows(t *testing.T, steps []flow.Step[int], test func(*restoredFlows)) {
 	withTwoServices(t, func(s *twoServices) {
 		f := &restoredFlows{twoServices: s, bank: meshtest.On(s.t, faketime.Pool(s.t), s.shop.NC)}
-		s.billing.Mesh.Defaults.Release = "0.7"
 		f.runner = flow.New(outbox.New(s.billing.Pool), flow.Definition[int]{Name: "order", AggregateType: "order", Steps: steps})
 		end := func(ctx context.Context, tx pgx.Tx, ended flow.Flow[int]) error {
 			return book(ctx, tx, string(ended.State))

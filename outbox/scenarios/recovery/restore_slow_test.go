@@ -12,13 +12,12 @@ import (
 
 // pg_restore makes the tables first, then loads their rows, and then makes their indexes.
 func TestHandlersWaitWhileADumpIsBeingRestored(t *testing.T) {
-	for _, release := range []string{"", "0.8"} {
-		t.Run("release "+release, func(t *testing.T) {
+	for _, kind := range []string{"batches", "ordered"} {
+		t.Run(kind, func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
-				s.billing.Mesh.Defaults.Release = release
 				s.shop.Relay(outbox.RelayConfig{})
 				sub := s.orderedSubscription()
-				if release == "" {
+				if kind == "batches" {
 					sub = outbox.HandleBatch(outbox.New(s.billing.Pool), charged, enterAll)
 				}
 				s.start(sub)

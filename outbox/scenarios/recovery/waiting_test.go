@@ -62,7 +62,6 @@ func TestOrderedSubscriberWaitsForRecoverAfterARestoreUnderIt(t *testing.T) {
 	for _, driver := range []string{"pgx", "batch", "sql"} {
 		t.Run(driver, func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
-				s.billing.Mesh.Defaults.Release = "0.8"
 				s.shop.Relay(outbox.RelayConfig{})
 				sub := s.subscription()
 				switch driver {
@@ -112,7 +111,6 @@ func sqlSubscription(s *twoServices) mesh.Subscription {
 
 func TestWaitOutlastsARestartAndEndsWithAccept(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		s.lose(s.orderedSubscription())
 		s.write(s.shop, 1)
@@ -130,7 +128,6 @@ func TestWaitOutlastsARestartAndEndsWithAccept(t *testing.T) {
 
 func TestHandlersGoOnIfTheMarkCannotBeCompared(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		exec(s.t, s.billing, `alter function mesh.read_mark rename to out_of_reach`)
 		s.start(s.orderedSubscription())
@@ -141,7 +138,6 @@ func TestHandlersGoOnIfTheMarkCannotBeCompared(t *testing.T) {
 
 func TestHandlersGoOnIfTheLossCannotBeNoted(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		s.lose(s.orderedSubscription())
 		exec(s.t, s.billing, `alter function mesh.raise_mark rename to out_of_reach`)
@@ -155,13 +151,11 @@ func TestHandlersGoOnIfTheLossCannotBeNoted(t *testing.T) {
 // The clone is a base backup, so it has its original's identity.
 func TestCloneWaitsAndDoesNotStopItsOriginal(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		onServer(s.t, s.billing, "original")
 		stop := s.start(s.orderedSubscription())
 		s.handle(1)
 		clone := meshtest.On(s.t, faketime.Pool(s.t), s.shop.NC)
-		clone.Mesh.Defaults.Release = "0.8"
 		onServer(s.t, clone, "clone")
 		exec(s.t, clone, fmt.Sprintf(`create table entry (n int); delete from mesh.mark;
 			create or replace function mesh.home() returns text language sql as $$ select '%s' $$`, scan[string](s.t, s.billing, `select mesh.home()`)))
@@ -185,7 +179,6 @@ func TestFailoverOfTheLastSecondIsProvenByTheNotes(t *testing.T) {
 	for _, loses := range []bool{false, true} {
 		t.Run(fmt.Sprint("loses=", loses), func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
-				s.billing.Mesh.Defaults.Release = "0.8"
 				s.shop.Relay(outbox.RelayConfig{})
 				onServer(s.t, s.billing, "first")
 				s.start(s.orderedSubscription())
@@ -256,7 +249,6 @@ func TestChangeOfServerAlertsIfAProcessCouldNotCheckItsWork(t *testing.T) {
 func TestUndoneFlowDoesNotEndAsDoneWhileRecoverIsLate(t *testing.T) {
 	steps := []flow.Step[int]{reserveStep, flow.Await[int](shipped).Within(time.Minute)}
 	withFlows(t, steps, func(f *restoredFlows) {
-		f.billing.Mesh.Defaults.Release = "0.8"
 		f.runner.Late = func(context.Context, pgx.Tx, flow.Flow[int], flow.Late) error { return nil }
 		f.bank.Handle(f.participants()...)
 		f.runBilling(f.starter(), f.flows())
@@ -286,7 +278,6 @@ func TestUndoneFlowDoesNotEndAsDoneWhileRecoverIsLate(t *testing.T) {
 func TestOrderedSubscriberOfItsOwnOutboxKeepsItsOrder(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop = s.billing
-		s.billing.Mesh.Defaults.Release = "0.8"
 		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
 		s.start(s.orderedSubscription())
 		s.handle(1)
@@ -309,7 +300,6 @@ func TestOrderedSubscriberOfItsOwnOutboxKeepsItsOrder(t *testing.T) {
 
 func TestVanishedEventsThatARepairSkipsAreNamed(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
-		s.billing.Mesh.Defaults.Release = "0.8"
 		s.shop.Relay(outbox.RelayConfig{})
 		s.lose(s.orderedSubscription())
 		s.start(s.orderedSubscription())

@@ -69,9 +69,9 @@ func TestSaturatedSubscriberShowsItsBriefRuns(t *testing.T) {
 
 var idsAndCommands = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-|jetmesh events|pg_blocking_pids`)
 
-// runShop runs subscriptions in the process shop-2, with the newest defaults.
+// runShop runs subscriptions in the process shop-2.
 func runShop(t *testing.T, env *meshtest.Env, subs ...mesh.Subscription) {
-	m, err := mesh.New(env.NC, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}, Service: "shop", Instance: "shop-2", DrainTimeout: time.Second, Logger: env.Log})
+	m, err := mesh.New(env.NC, mesh.Config{Service: "shop", Instance: "shop-2", DrainTimeout: time.Second, Logger: env.Log})
 	if err != nil {
 		t.Fatal(err)
 	}

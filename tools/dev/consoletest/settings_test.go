@@ -5,6 +5,7 @@ package consoletest
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -16,8 +17,8 @@ import (
 func TestSubscriberShowsTheSettingsOfEachProcess(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	for instance, release := range map[string]string{"shop-1": "", "shop-2": "0.7"} {
-		env.Mesh = mesh.Config{Instance: instance, Defaults: mesh.Defaults{Release: release}}
+	for instance, retryFor := range map[string]time.Duration{"shop-1": mesh.Off, "shop-2": 0} {
+		env.Mesh = mesh.Config{Instance: instance, RetryFor: retryFor}
 		m, _ := env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 		if err := m.WaitStarted(t.Context()); err != nil {
 			t.Fatal(err)
@@ -26,7 +27,7 @@ func TestSubscriberShowsTheSettingsOfEachProcess(t *testing.T) {
 	env.Mesh = mesh.Config{}
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/subscriptions/mail")
-	b.sees("In process shop-1 Defaults Not set Timeout 10 min Max attempts 10 Concurrency 16 per process")
-	b.sees("In process shop-2 Defaults 0.7 Timeout 30 s Retry for 23 h")
+	b.sees("In process shop-1 Timeout 30 s Max attempts 10 Concurrency")
+	b.sees("In process shop-2 Timeout 30 s Retry for 23 h")
 	b.sees("shared connections")
 }

@@ -18,7 +18,6 @@ func TestRecoverListsAClashUntilItIsDecided(t *testing.T) {
 	shop := newRestoreDrill(t)
 	shop.Relay(outbox.RelayConfig{})
 	billing := shop.newDatabase()
-	billing.Mesh.Defaults.Release = "0.8"
 	billing.Handle(outbox.Handle(outbox.New(billing.Pool), mesh.RawRoute("billing", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	run := func(statements string) { must(shop.Pool.Exec(t.Context(), statements))(t) }
 	place := func(order, payload string) {

@@ -23,7 +23,7 @@ func TestSubsShowNamesWhoHoldsThePool(t *testing.T) {
 	cfg.MaxConns = 2
 	pool := must(pgxpool.NewWithConfig(t.Context(), cfg))(t)
 	t.Cleanup(pool.Close)
-	m := must(mesh.New(o.NC, mesh.Config{Defaults: mesh.Defaults{Release: "0.8"}, Instance: "shop-2", DrainTimeout: time.Second, Logger: o.Log}))(t)
+	m := must(mesh.New(o.NC, mesh.Config{Instance: "shop-2", DrainTimeout: time.Second, Logger: o.Log}))(t)
 	holds := make(chan struct{}, 1)
 	for _, name := range []string{"billing", "mail"} {
 		sub := outbox.Handle(outbox.New(pool), mesh.RawRoute(name, mesh.AnyType), func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {

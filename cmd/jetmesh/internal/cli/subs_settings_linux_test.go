@@ -4,7 +4,6 @@ package cli
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
@@ -41,16 +40,13 @@ func TestSubsShowTellsTheSettingsOfEachProcess(t *testing.T) {
 	o, direct := operatedDirectly(t)
 	o.runService("shop", func(context.Context, mesh.Delivery[[]byte]) error { return nil }, "mail")
 	for _, flags := range []string{"", direct} {
-		awaitScreen(t, "subs show mail"+flags, "defaults not set settings Timeout 10m, MaxAttempts 10, Concurrency 16")
-		if out := o.expect(exitOK, "mail", "", "subs show mail"+flags); strings.Contains(out, "MaxAttempts") {
-			t.Errorf("a pipe gets more than it did:\n%s", out)
-		}
+		awaitScreen(t, "subs show mail"+flags, "settings Timeout 30s, RetryFor 23h, MaxAttempts 10, Concurrency 16")
 	}
-	m := must(mesh.New(o.NC, mesh.Config{Defaults: mesh.Defaults{Release: "0.7"}, Service: "shop", Instance: "shop-2", Logger: o.Log}))(t)
+	m := must(mesh.New(o.NC, mesh.Config{Service: "shop", Instance: "shop-2", Logger: o.Log}))(t)
 	m.Handle(outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	o.Run("shop-2", m.Run)
 	for _, flags := range []string{"", direct} {
-		awaitScreen(t, "subs show mail"+flags, "not set, in process shop-1", "0.7, in process shop-2 settings Timeout 30s, RetryFor 23h", "shared connections")
+		awaitScreen(t, "subs show mail"+flags, "Concurrency 16, in process shop-1", "shared connections), in process shop-2")
 		o.await("RetryFor 23h", "subs show mail"+flags)
 		o.await("retryForSeconds", "subs show mail -o json"+flags)
 	}

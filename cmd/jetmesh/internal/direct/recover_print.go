@@ -336,7 +336,7 @@ func (c *recoverCall) printFlows(w io.Writer) {
 	}
 	say(w, "Flows catch up once the services run, and no step is done twice. These are the exceptions:")
 	say(w, "- A lost flow that was started outside a handler does not come back. Its steps stay in effect.")
-	say(w, "- A flow that a handler starts again can do its steps a second time: if its program has no Defaults, "+
+	say(w, "- A flow that a handler starts again can do its steps a second time: "+
 		"if the handler's event was lost too or is a week old, or if the handler takes batches.")
 	if unlisted {
 		say(w, "- NATS no longer has all undos. If a participant in this database has undone a call to an outside system, its flow can now end as done.")

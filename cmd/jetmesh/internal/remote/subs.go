@@ -234,7 +234,7 @@ func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 			t.Field("held slots", fmt.Sprintf("%s: %d for over a second", cmp.Or(holder.Tenant, "(none)"), holder.Events))
 		}
 	}
-	showSettings(t, w, sub.Settings)
+	showSettings(t, sub.Settings)
 	for i, key := range sub.BlockedKeys {
 		state := "blocked"
 		if i < len(sub.BlockedAggregates) { // the list of subscribers has only the keys

@@ -1,11 +1,8 @@
 package remote
 
 import (
-	"cmp"
 	"fmt"
-	"io"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,21 +11,9 @@ import (
 	"jetmesh/internal/text/quantity"
 )
 
-// showSettings adds the settings with which the processes run a subscription. For a program without Defaults, a pipe
-// gets no further lines, since scripts read it.
-func showSettings(t *operate.Table, w io.Writer, all []client.SubscriptionSettings) {
-	if operate.Width(w) == 0 && !slices.ContainsFunc(all, func(s client.SubscriptionSettings) bool { return s.Defaults != "" }) {
-		return
-	}
+// showSettings adds the settings with which the processes run a subscription.
+func showSettings(t *operate.Table, all []client.SubscriptionSettings) {
 	for _, s := range all {
-		release := cmp.Or(s.Defaults, "not set")
-		if len(all) > 1 && len(s.Instances) > 0 {
-			release += ", in process " + s.Instances[0]
-			if others := len(s.Instances) - 1; others > 0 {
-				release += " and " + quantity.Of(others, "other")
-			}
-		}
-		t.Field("defaults", release)
 		var text string
 		if s.TimeoutSeconds > 0 {
 			text = "Timeout " + exactSpan(s.TimeoutSeconds) + ", "
@@ -45,6 +30,12 @@ func showSettings(t *operate.Table, w io.Writer, all []client.SubscriptionSettin
 		}
 		if s.LimitRate > 0 {
 			text += fmt.Sprintf(", Limit %s in %s", quantity.Of(s.LimitRate, "start"), exactSpan(s.LimitPerSeconds))
+		}
+		if len(all) > 1 && len(s.Instances) > 0 {
+			text += ", in process " + s.Instances[0]
+			if others := len(s.Instances) - 1; others > 0 {
+				text += " and " + quantity.Of(others, "other")
+			}
 		}
 		t.Field("settings", text)
 	}

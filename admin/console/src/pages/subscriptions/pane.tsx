@@ -185,7 +185,6 @@ function Settings({ of: s, differ }: { of: Schemas['SubscriptionSettings']; diff
   const [first = '', ...others] = s.instances;
   const facts: [string, ComponentChildren][] = [
     ['In process', differ && first + (others.length > 0 ? ` and ${count(others.length, 'other')}` : '')],
-    ['Defaults', s.defaults ?? 'Not set'],
     ['Timeout', s.timeoutSeconds && exactSpan(s.timeoutSeconds)],
     ['Retry for', s.retryForSeconds && exactSpan(s.retryForSeconds)],
     ['Max attempts', number(s.maxAttempts)],
