@@ -4354,7 +4354,6 @@ components:
         tap: {type: boolean}
         reply: {type: boolean, description: "it reads the reply to a flow's request of this type"}
         refuseUnknown: {type: boolean}
-        requireFields: {type: boolean}
     ContractWriter:
       type: object
       required: [subscription, consumer]

@@ -112,8 +112,8 @@ func (s *merged) add(other Subscription) error {
 	if other.reads == nil && !other.Payloads.isZero() {
 		errs = append(errs, check.Errorf("payloads", "of subscriber %s are for typed handlers: a raw handler decodes by itself", s.Name))
 	}
-	if other.codec != nil && (other.Payloads.RefuseUnknown || other.Payloads.RequireFields) {
-		errs = append(errs, check.Errorf("payloads", "of subscriber %s set RefuseUnknown or RequireFields, which apply only to JSON: "+
+	if other.codec != nil && other.Payloads.RefuseUnknown {
+		errs = append(errs, check.Errorf("payloads", "of subscriber %s set RefuseUnknown, which applies only to JSON: "+
 			"check the fields in the topic's codec", s.Name))
 	}
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {

@@ -230,9 +230,6 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return err
 	}
 	addShapes(subs, m.subs)
-	if advice.InTest(ctx) {
-		warnOfUnexported(ctx, m.subs)
-	}
 	watching, stopWatching := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	defer watchers.Wait()

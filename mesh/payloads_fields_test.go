@@ -2,10 +2,13 @@ package mesh
 
 import (
 	"encoding/json"
+	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
+	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/mesh/event"
 )
 
@@ -23,27 +26,23 @@ type (
 
 func (*selfDecoded) UnmarshalJSON([]byte) error { return nil }
 
-// lacks expects RequireFields to name a field, or to accept the payload if the field is "".
+// lacks expects decoding to name a field, or to accept the payload if the field is "".
 func lacks[T any](t *testing.T, payload, field string) {
 	t.Helper()
 	var into T
-	got, want := "", ""
-	if err := (&Payloads{RequireFields: true}).decode(&event.Event{}, []byte(payload), &into); err != nil {
-		got = err.Error()
-	}
-	if field != "" {
-		want = "field " + field + " is missing"
-	}
-	if got != want {
-		t.Errorf("%s into %T: got %q, want %q", payload, into, got, want)
+	err := (*Payloads)(nil).decode(&event.Event{}, []byte(payload), &into)
+	incomplete, _ := errors.AsType[*jsonfields.IncompleteError](err)
+	if field == "" && err != nil || field != "" && (incomplete == nil || incomplete.Field != field) {
+		t.Errorf("%s into %T: got %v, want the missing field %q", payload, into, err, field)
 	}
 }
 
-func TestRequireFieldsAgreesWithDecoding(t *testing.T) {
+func TestMissingFieldsAgreeWithDecoding(t *testing.T) {
 	t.Parallel()
 	// null
 	lacks[pointXY](t, ` null `, "X")
-	lacks[*pointXY](t, `null`, "X")
+	lacks[*pointXY](t, `null`, "")
+	lacks[*pointXY](t, `{}`, "X")
 	lacks[[]pointXY](t, `null`, "")
 	lacks[any](t, `null`, "")
 	lacks[struct {
@@ -52,13 +51,14 @@ func TestRequireFieldsAgreesWithDecoding(t *testing.T) {
 	lacks[pointXY](t, `{"x":null,"y":null}`, "")
 	lacks[struct{ P pointXY }](t, `{"p":null}`, "P.X")
 	lacks[struct{ P *pointXY }](t, `{"p":null}`, "")
-	lacks[struct{ P *pointXY }](t, `{}`, "P")
+	lacks[struct{ P *pointXY }](t, `{}`, "")
+	lacks[struct{ P *pointXY }](t, `{"p":{"x":1}}`, "P.Y")
 	lacks[struct {
 		P pointXY `json:",omitzero"`
 	}](t, `{"p":null}`, "")
 	lacks[[]pointXY](t, `[null]`, "[0].X")
 	lacks[[]*pointXY](t, `[null]`, "")
-	lacks[map[string]pointXY](t, `{"b":null,"a":null}`, "a.X")
+	lacks[map[string]pointXY](t, `{"b":null,"a":null}`, "*.X")
 
 	// names
 	lacks[pointXY](t, `{"\u0058":1,"\u0079":2}`, "")
@@ -79,11 +79,16 @@ func TestRequireFieldsAgreesWithDecoding(t *testing.T) {
 	lacks[struct{ *hasName }](t, `{}`, "") // decoding cannot set it
 	lacks[chained](t, `{"id":1}`, "")
 
+	// embedded pointers
+	type Point = pointXY
+	lacks[struct{ *Point }](t, `{}`, "")
+	lacks[struct{ *Point }](t, `{"x":1}`, "Y")
+
 	// repeated keys
-	lacks[struct{ P pointXY }](t, `{"p":{"x":1},"P":{"y":1}}`, "")
-	lacks[struct{ P *pointXY }](t, `{"p":{"x":1},"p":null,"p":{"y":1}}`, "P.X")
-	lacks[map[string]pointXY](t, `{"a":{"x":1},"a":{"y":1}}`, "a.X")
-	lacks[map[int]pointXY](t, `{"01":{},"1":{"x":1,"y":1}}`, "")
+	lacks[struct{ P pointXY }](t, `{"p":{"x":1,"y":1},"P":{"x":1,"y":1}}`, "")
+	lacks[struct{ P pointXY }](t, `{"p":{"x":1},"P":{"y":1}}`, "P.Y")
+	lacks[struct{ P *pointXY }](t, `{"p":{"x":1,"y":1},"p":null,"p":{"y":1}}`, "P.X")
+	lacks[map[string]pointXY](t, `{"a":{"x":1,"y":1},"a":{"y":1}}`, "*.X")
 
 	// values
 	lacks[[1]pointXY](t, `[{"x":1,"y":1},{}]`, "")
@@ -96,6 +101,28 @@ func TestRequireFieldsAgreesWithDecoding(t *testing.T) {
 		Data []byte
 	}](t, `{"at":null,"addr":"127.0.0.1","own":{},"data":"AA=="}`, "")
 	lacks[selfDecoded](t, `null`, "")
+}
+
+func TestPayloadThatWouldBeReadAsZeroIsIncomplete(t *testing.T) {
+	t.Parallel()
+	type money struct{ cents int }
+	_ = money{cents: 1}
+	for _, c := range []struct {
+		into          any
+		payload, want string
+	}{
+		{new(int), `null`, "the payload is null"},
+		{new(*int), `null`, ""},
+		{new(money), `{"cents":1}`, "money has no exported field"},
+		{new(struct{ Prices []money }), `{"prices":[{"cents":1}]}`, "money has no exported field"},
+		{new(struct{ Price *money }), `{"price":null}`, ""},
+		{new(struct{}), `{"cents":1}`, ""},
+	} {
+		err := (*Payloads)(nil).decode(&event.Event{}, []byte(c.payload), c.into)
+		if c.want == "" && err != nil || c.want != "" && (!jsonfields.IsIncomplete(err) || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s into %T: got %v, want %q", c.payload, c.into, err, c.want)
+		}
+	}
 }
 
 func TestVersionHeaderIgnoresCase(t *testing.T) {

@@ -33,8 +33,8 @@ type orderStamp struct {
 func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 	t.Parallel()
 	const whole = `{"at":"2026-01-02T03:04:05Z","total":12,"lines":[{"product":"tea"}],"plain":true}`
-	strict := Payloads{RefuseUnknown: true, RequireFields: true}
-	cents := Payloads{VersionHeader: "x-version", RequireFields: true, Upcast: func(version string, payload []byte) ([]byte, error) {
+	strict := Payloads{RefuseUnknown: true}
+	cents := Payloads{VersionHeader: "x-version", Upcast: func(version string, payload []byte) ([]byte, error) {
 		switch version {
 		case "2":
 			return payload, nil
@@ -50,15 +50,15 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 		want          string // in the error; "": none
 	}{
 		"whole":                     {strict, "", whole, 12, ""},
-		"renamed, without rules":    {Payloads{}, "", strings.Replace(whole, "total", "amount", 1), 0, ""},
 		"renamed, unknown refused":  {Payloads{RefuseUnknown: true}, "", strings.Replace(whole, "total", "amount", 1), 0, `unknown field "amount"`},
-		"renamed, fields required":  {Payloads{RequireFields: true}, "", strings.Replace(whole, "total", "amount", 1), 0, "field total is missing"},
-		"renamed below":             {Payloads{RequireFields: true}, "", strings.Replace(whole, "product", "name", 1), 0, "field lines[0].product is missing"},
-		"embedded field is missing": {strict, "", strings.Replace(whole, `"at":"2026-01-02T03:04:05Z",`, "", 1), 0, "field at is missing"},
-		"optional struct":           {strict, "", strings.Replace(whole, "}]", `}],"gift":{}`, 1), 0, "field gift.product is missing"},
+		"renamed":                   {Payloads{}, "", strings.Replace(whole, "total", "amount", 1), 0, `field "total" is missing`},
+		"renamed below":             {Payloads{}, "", strings.Replace(whole, "product", "name", 1), 0, `field "lines[0].product" is missing`},
+		"embedded field is missing": {strict, "", strings.Replace(whole, `"at":"2026-01-02T03:04:05Z",`, "", 1), 0, `field "at" is missing`},
+		"optional struct":           {strict, "", strings.Replace(whole, "}]", `}],"gift":{}`, 1), 0, `field "gift.product" is missing`},
 		"null counts as there":      {strict, "", strings.Replace(whole, `[{"product":"tea"}]`, "null", 1), 12, ""},
 		"trailing data":             {strict, "", whole + "{}", 0, "after the JSON value"},
 		"older form":                {cents, "", strings.Replace(whole, "total", "euros", 1), 12, ""},
+		"older form, not converted": {cents, "2", strings.Replace(whole, "total", "euros", 1), 0, `field "total" is missing`},
 		"today's form":              {cents, "2", whole, 12, ""},
 		"form of tomorrow":          {cents, "3", whole, 0, `upcast from version "3": not known yet`},
 	} {
@@ -78,7 +78,7 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 			}
 			var f *invoke.Failure
 			invoke.Try(t.Context(), time.Minute, &f, func(context.Context) error { return err })
-			if c.want != "" && (f == nil || f.Code != event.CodeUndecodable || !f.Permanent || !strings.Contains(f.Text, c.want)) {
+			if c.want != "" && (f == nil || f.Code != event.CodeUndecodable || f.Permanent == strings.Contains(c.want, "is missing") || !strings.Contains(f.Text, c.want)) {
 				t.Errorf("failure %+v, want %s", f, c.want)
 			}
 		})

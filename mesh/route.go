@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/jsonx/jsonfields"
 )
 
 // A Route says which events a handler gets, and how their payloads become a T. Make one with [Topic.Subscriber] or
@@ -15,8 +16,8 @@ import (
 //
 //	mesh.Route[Order]{Consumer: "mail", Type: "order.placed"}
 //
-// An event that does not decode is exhausted at once. So is an event whose content type is not its topic's. A route
-// with neither a topic nor a codec reads JSON under any content type.
+// An event that does not decode is exhausted at once, unless it only lacks a field; see [Handle]. So is an event whose
+// content type is not its topic's. A route with neither a topic nor a codec reads JSON under any content type.
 type Route[T any] struct {
 	Consumer      string
 	Type          string // the event type, or [AnyType]
@@ -49,7 +50,12 @@ func (r Route[T]) topic() Topic[T] {
 // Handle makes a subscription whose handler runs at least once for each event of the route; see [Handler]. Give it to
 // [Mesh.Handle] or service.Run. For an effect in Postgres that happens exactly once, use outbox.Handle.
 //
-// Fields of a JSON payload that T does not have are ignored, so that writers may add some; see [Payloads].
+// A JSON payload must have each field of T, at any depth, except pointers and fields with omitempty or omitzero. A field
+// whose value is null is present, but null has none of a struct's fields. If a field is missing, fn does not run, and the
+// attempt fails with [CodeUndecodable] and the field's name. The event is retried, so a deploy that makes the field
+// optional heals it. A type with its own UnmarshalJSON checks its fields itself.
+//
+// Fields of the payload that T does not have are ignored, so that writers may add some; see also [Payloads].
 func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) Subscription {
 	key := consume.Route{Consumer: route.Consumer, EventType: route.Type}
 	s := Subscription{Name: route.Consumer, routes: map[consume.Route]Handler{key: route.decoding(fn)}}
@@ -95,7 +101,7 @@ func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler 
 func (r Route[T]) decode(raw Delivery[[]byte]) (data T, err error) {
 	if r.ofTopic || r.Codec != nil {
 		err = r.topic().decode(raw.state.payloads, &raw.Event, &data)
-	} else if err = raw.state.payloads.decode(&raw.Event, raw.Data, &data); err != nil {
+	} else if err = raw.state.payloads.decode(&raw.Event, raw.Data, &data); err != nil && !jsonfields.IsIncomplete(err) {
 		if mismatch := r.Codec.checkContentType(raw.ContentType); mismatch != nil { // it only explains the failure
 			err = fmt.Errorf("%w; %w", err, mismatch)
 		}

@@ -1,15 +1,12 @@
 package mesh
 
 import (
-	"context"
 	"reflect"
 	"slices"
 
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/obs/advice"
 )
 
 // shapes derives what the handlers of s read, and what a flow or its participant writes.
@@ -27,7 +24,6 @@ func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) 
 		default:
 			r.Shape = shape.OfReader(s.reads)
 			r.RefuseUnknown = s.Payloads.RefuseUnknown
-			r.RequireFields = s.Payloads.RequireFields
 			if s.Payloads.Upcast != nil {
 				r.Unknown = shape.Upcast
 			}
@@ -83,18 +79,5 @@ func addShapes(subs []*consume.Subscription, parts []Subscription) {
 	}
 	for _, s := range subs {
 		s.Build = readers.NewBuild(reads[s.Name], writes[s.Name])
-	}
-}
-
-// warnOfUnexported checks the handlers' payload types, since [Topic.New] cannot know its test.
-func warnOfUnexported(ctx context.Context, subs []Subscription) {
-	for _, s := range subs {
-		if s.reads == nil || s.codec != nil {
-			continue
-		}
-		if name := jsonfields.Unexported(s.reads); name != "" {
-			advice.LostValue.WarnOnce(ctx, name).Str("subscription", s.Name).Str("struct", name).
-				Msg("a struct in the payload is written as {}: export its fields")
-		}
 	}
 }

@@ -67,8 +67,8 @@ func (t Topic[T]) For(consumer string) Route[T] {
 }
 
 // Decode returns the payload of an event of this topic, for a raw handler, a dead letter or a test. It fails if the
-// event's content type is not the codec's. If a handler returns that error, the event is not retried, unless the codec
-// has asked for a retry; see [NewCodec].
+// event's content type is not the codec's, or if a field is missing as [Handle] describes. If a handler returns that error,
+// the event is retried only for a missing field, or if the codec has asked for a retry; see [NewCodec].
 func (t Topic[T]) Decode(e Event) (data T, err error) {
 	if err := t.checkCodec(); err != nil {
 		return data, fmt.Errorf("mesh: %w", err)

@@ -94,7 +94,7 @@ func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 		},
 		decode:         decodeStep[R, T],
 		checkStored:    checkStoredStep[R, T],
-		requestShape:   shape.OfReader(reflect.TypeFor[R]()),
+		requestShape:   shape.OfStored(reflect.TypeFor[R]()),
 		forwardCall:    callback{name: "Forward", timeout: timeout},
 		lookupCall:     callback{name: "Lookup", timeout: cmp.Or(act.LookupTimeout, timeout)},
 		compensateCall: callback{name: "Compensate", timeout: cmp.Or(act.CompensateTimeout, timeout)},

@@ -78,7 +78,7 @@ func renamedField(decoded any, stored []byte, blank []string) string {
 			return "" // MarshalJSON may write more than the type's fields
 		}
 	}
-	return shape.DriftOf(shape.OfReader(v.Type()), stored).WithoutNewBools().Renamed(blank)
+	return shape.DriftOf(shape.OfStored(v.Type()), stored).WithoutNewBools().Renamed(blank)
 }
 
 // recoverJSON turns a panic in a user's MarshalJSON or UnmarshalJSON into an error, so that it cannot crash the relay.

@@ -1682,8 +1682,7 @@ type ContractReader struct {
 	RefuseUnknown bool   `json:"refuseUnknown,omitempty,omitzero"`
 
 	// Reply it reads the reply to a flow's request of this type
-	Reply         bool `json:"reply,omitempty,omitzero"`
-	RequireFields bool `json:"requireFields,omitempty,omitzero"`
+	Reply bool `json:"reply,omitempty,omitzero"`
 
 	// Running a process runs it, or it is an endpoint
 	Running bool `json:"running"`

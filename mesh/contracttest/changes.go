@@ -125,7 +125,7 @@ func writerChanges(old, now shape.Writer) []string {
 }
 
 // readerChanges returns the changes of a reader that may keep it from reading its payloads. It assumes a writer of
-// exactly the committed fields. A new field is allowed, unless another field disappears, which suggests a rename.
+// exactly the committed fields. A new optional field is allowed, unless another field disappears, which suggests a rename.
 func readerChanges(old, now shape.Reader) []string {
 	// If both versions use an Upcast, a codec or a raw handler, that code may have changed along with the type.
 	if now.Ignores || old.Unknown != "" && old.Unknown == now.Unknown {
@@ -136,9 +136,13 @@ func readerChanges(old, now shape.Reader) []string {
 	}
 	writer := shape.Writer{Shape: old.Shape, Unknown: old.Unknown, ContentType: old.ContentType}
 	found := without(shape.Compare(writer, now), shape.Compare(writer, old))
-	isMissing := func(f shape.Finding) bool { return f.Kind == shape.Missing }
-	if !slices.ContainsFunc(shape.Compare(shape.Writer{Shape: now.Shape}, old), isMissing) {
-		found = slices.DeleteFunc(found, isMissing)
+	if !slices.ContainsFunc(shape.Compare(shape.Writer{Shape: now.Shape}, old), shape.Finding.IsAbsent) {
+		found = slices.DeleteFunc(found, func(f shape.Finding) bool { return f.Kind == shape.Missing })
+		for i := range found {
+			if found[i].Kind == shape.Lacking {
+				found[i].Reason += "; older events lack it, so make it a pointer, or tag it omitempty"
+			}
+		}
 	}
 	return describe(title(now.Type, "", now.Reply), now.Subscription, found)
 }

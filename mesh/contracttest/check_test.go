@@ -40,6 +40,14 @@ type (
 		order
 		Note string `json:"note"`
 	}
+	tagged struct {
+		order
+		Note string `json:"note,omitempty"`
+	}
+	pointed struct {
+		order
+		Note *string `json:"note"`
+	}
 	smaller struct {
 		ID string `json:"id"`
 	}
@@ -94,9 +102,15 @@ func TestBreakingChangeFailsAndKeepsTheFileUntilAccepted(t *testing.T) {
 			writes(mesh.Topic[order]{Type: "order.placed", AggregateType: "order"}), writes(mesh.Topic[order]{Type: "order.placed", AggregateType: "Order"})},
 		"was written as JSON, and would be written as application/x-order": {
 			publishes[order](), writes(mesh.Topic[order]{Type: "order.placed", Codec: codec})},
-		`order.placed: loyalty reads "amount" (integer), which is not written`: {reads[order](plain), reads[renamed](plain)},
-		`loyalty reads "cents" (string), which is written as integer`:          {reads[order](plain), reads[asText](plain)},
-		`loyalty requires "note"`:                            {reads[order](plain), reads[larger](mesh.Payloads{RequireFields: true})},
+		`order.placed: loyalty reads "amount" (integer), which is not written`:                            {reads[order](plain), reads[renamed](plain)},
+		`loyalty reads "cents" (string), which is written as integer`:                                     {reads[order](plain), reads[asText](plain)},
+		`loyalty reads "note" (string), which is not written; older events lack it, so make it a pointer`: {reads[order](plain), reads[larger](plain)},
+		`loyalty requires "note" (string), which may be omitted`:                                          {reads[pointed](plain), reads[larger](plain)},
+		`committed version requires "note" (string), which may be omitted`:                                {publishes[larger](), publishes[tagged]()},
+		`loyalty reads "Amount" (integer), which is not written`: {reads[order](plain), reads[struct {
+			smaller
+			Amount *int
+		}](plain)},
 		`does not know "cents"`:                              {reads[order](plain), reads[smaller](mesh.Payloads{RefuseUnknown: true})},
 		"cannot tell: loyalty converts payloads with Upcast": {reads[order](plain), reads[renamed](upcast)},
 		`belongs to the service "shop"`:                      {publishes[order](), {Name: "mail", Writes: publishes[order]().Writes}},
@@ -123,7 +137,9 @@ func TestSafeChangeUpdatesTheFileExceptInCI(t *testing.T) {
 		"a writer adds a field":           {publishes[order](), publishes[larger]()},
 		"a writer narrows a number":       {publishes[retyped](), publishes[order]()},
 		"a written event becomes a topic": {writes(contracttest.Written[order]("mail", "order.placed")), publishes[order]()},
-		"a reader adds a field":           {reads[order](plain), reads[larger](plain)},
+		"a reader adds a tagged field":    {reads[order](plain), reads[tagged](plain)},
+		"a reader adds a pointer":         {reads[order](plain), reads[pointed](plain)},
+		"a reader makes a field optional": {reads[larger](plain), reads[pointed](plain)},
 		"a reader drops a field":          {reads[order](plain), reads[smaller](plain)},
 		"a field beside a custom one is new": {publishes[custom](), publishes[struct {
 			custom

@@ -134,13 +134,13 @@ func TestMistakesWithACodecAreNamed(t *testing.T) {
 		return mesh.Topic[*note]{Type: "noted", Codec: c}.New("1", data).PayloadErr
 	}
 	strict := mesh.Handle(noted.For("a"), func(context.Context, mesh.Delivery[*note]) error { return nil })
-	strict.Payloads.RequireFields = true
+	strict.Payloads.RefuseUnknown = true
 	for want, err := range map[string]error{
 		"data is a nil *outboxtest_test.note": encode(binary, nil),
 		"make it with mesh.NewCodec":          encode(new(mesh.Codec), &note{}),
 		"give it a media type":                encode(mesh.NewCodec("xml", xml.Marshal, xml.Unmarshal), &note{}),
 		"has a nil function":                  encode(mesh.NewCodec("text/xml", xml.Marshal, nil), &note{}),
-		"apply only to JSON":                  start(strict),
+		"applies only to JSON":                start(strict),
 		"takes outboxtest_test.message, not *int": start(mesh.Handle(mesh.Topic[int]{Type: "n", Codec: binary}.For("a"),
 			func(context.Context, mesh.Delivery[int]) error { return nil })),
 	} {

@@ -109,7 +109,7 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 		}()
 	}
 	invoke.Try(ctx, e.runner.executor.cfg.Timeout, &e.failure, func(ctx context.Context) error {
-		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1}, &e.log)
+		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1})
 	})
 }
 

@@ -2,15 +2,10 @@ package command
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
-
-	"github.com/rs/zerolog"
 
 	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -24,7 +19,7 @@ type Delivery[T any] struct {
 // A Handler executes the commands of one type. Make one with [On] or [OnRaw].
 type Handler struct {
 	consumer, commandType string
-	fn                    func(context.Context, Delivery[[]byte], *zerolog.Logger) error
+	fn                    func(context.Context, Delivery[[]byte]) error
 	err                   error
 }
 
@@ -35,25 +30,17 @@ type Handler struct {
 // It must be idempotent by the command's idempotency key, or by its id if it has no key. The context carries the
 // command's trace id, and ends at the executor's Timeout or when the claim on the command is lost.
 //
-// The payload is decoded from JSON into T; unknown fields are ignored. If the payload cannot be decoded, the
-// command is exhausted at once. So it is if T has a field without omitempty or omitzero, and the payload has only
-// unknown fields. If the payload lacks such a field and has an unknown one, as after a rename, a warning is logged once.
+// The payload is decoded from JSON into T, as by [mesh.Handle]: unknown fields are ignored, and a missing field fails the
+// attempt, which is retried. If the payload cannot be decoded otherwise, the command is exhausted at once.
 func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T]) error) Handler {
 	if fn == nil {
 		return OnRaw(consumer, commandType, nil)
 	}
 	h := newHandler(consumer, commandType)
-	h.fn = func(ctx context.Context, raw Delivery[[]byte], log *zerolog.Logger) error {
+	h.fn = func(ctx context.Context, raw Delivery[[]byte]) error {
 		d := Delivery[T]{Command: raw.Command, Attempt: raw.Attempt}
-		if err := json.Unmarshal(raw.Data, &d.Data); err != nil {
+		if err := jsonfields.Unmarshal(raw.Data, &d.Data); err != nil {
 			return mesh.Undecodable(d.Data, err)
-		}
-		unread, lacking := jsonfields.Mismatch(reflect.TypeFor[T](), raw.Data)
-		if unread {
-			return mesh.Undecodable(d.Data, errors.New("none of its fields would be read: match the names, or tag the type's fields omitempty"))
-		}
-		if lacking != "" && advice.RenamedField.IsNew(ctx, consumer+" "+commandType) {
-			advice.RenamedField.Warn(log).Str("field", lacking).Msg("a field of a command may have been renamed: the handler gets its zero value")
 		}
 		return fn(ctx, d)
 	}
@@ -63,7 +50,7 @@ func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T
 // OnRaw is the untyped form of [On]. The command type [mesh.AnyType] matches every type that has no handler of its own.
 func OnRaw(consumer, commandType string, fn func(context.Context, Delivery[[]byte]) error) Handler {
 	h := newHandler(consumer, commandType)
-	h.fn = func(ctx context.Context, d Delivery[[]byte], _ *zerolog.Logger) error { return fn(ctx, d) }
+	h.fn = fn
 	if fn == nil {
 		h.err = errors.Join(h.err, &mesh.FieldError{Field: "handler", Reason: fmt.Sprintf("for %s %s is nil", consumer, commandType)})
 	}

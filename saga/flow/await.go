@@ -67,7 +67,7 @@ func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true;
 func (s AwaitStep[S, T]) AllowMore() AwaitStep[S, T] { s.event.AllowMore = true; return s }
 
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.
-// With Apply or Check, a JSON event that is null, or has none of the fields of T, flags the flow.
+// With Apply or Check, a JSON event that lacks a required field of T stalls the flow; see [AskStep.Apply].
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 	s.event.Apply = applier(s.def.Name, fn, s.decode)
 	return s
@@ -115,9 +115,6 @@ func (s AwaitStep[S, T]) decode(a flowstate.Answer) (T, error) {
 
 func (s AwaitStep[S, T]) define(*S) (flowstate.StepDefinition, error) {
 	def := s.def
-	if s.topic.Codec == nil && (s.event.Apply != nil || s.event.Refuses != nil) {
-		s.event.IsOther = isOtherReply[T]
-	}
 	def.Events = []flowstate.EventDefinition{s.event}
 	errs := []error{checkAddress("topic", flowstate.Address{Consumer: "any", Type: s.event.Type})}
 	for _, step := range s.or {

@@ -18,7 +18,7 @@ func dataShape[S any]() shape.Shape {
 	t := reflect.TypeFor[S]()
 	s, known := dataShapes.Load(t)
 	if !known {
-		s, _ = dataShapes.LoadOrStore(t, shape.OfReader(t))
+		s, _ = dataShapes.LoadOrStore(t, shape.OfStored(t))
 	}
 	return s.(shape.Shape)
 }

@@ -138,18 +138,34 @@ func TestStartAboveReadCommittedGetsTheKeptEventsThatItSees(t *testing.T) {
 	w.wantEffects("A", "done(T)")
 }
 
-func TestReplyOfAnotherTypeFlagsTheFlow(t *testing.T) {
-	type receipt struct{ Number, Bank string }
+func TestReplyThatLacksAFieldStallsUntilADeploy(t *testing.T) {
+	type receipt struct {
+		Number string
+		Bank   *string
+	}
+	type mended struct{ Number *string }
 	ask := flow.Ask(flow.Request[item, receipt]{Consumer: "bank", Type: "charge"}, itemOf).Apply(func(*order, receipt) {})
 	optional := flow.Ask(flow.Request[item, *receipt]{Consumer: "bank", Type: "look.up"}, itemOf).Apply(func(*order, *receipt) {})
 	w, def := newWorld(t), define(ask, optional)
-	w.Handle(w.runner(def).Subscription())
-	for reply, flagged := range map[string]bool{`null`: true, `{}`: true, `{"Cents":1}`: true, `{"Number":"R","New":1}`: false, `{"Bank":null}`: false} {
+	_, stop := w.Handle(w.runner(def).Subscription())
+	const whole = `{"Number":"R","New":1}`
+	w.start(def, whole, "book")
+	w.answer(whole, 0, flowstate.TypeReplied, whole)
+	w.answer(whole, 1, flowstate.TypeReplied, `null`)
+	w.await(whole, "done")
+
+	lacking := []string{`null`, `{}`, `{"Cents":1}`, `{"Bank":null}`}
+	for _, reply := range lacking {
 		w.start(def, reply, "book")
 		w.answer(reply, 0, flowstate.TypeReplied, reply)
-		w.answer(reply, 1, flowstate.TypeReplied, `null`)
-		if r := w.row(reply); r.State != flowstate.Done || r.Flagged() != flagged {
-			t.Errorf("after the reply %s the flow is %s with %q, want a flag: %t", reply, r.State, r.Error, flagged)
+		if r := w.await(reply, "running charge code_failed"); !strings.Contains(r.Error, `field "Number" is missing`) {
+			t.Errorf("after the reply %s the flow has the error %q, want the field", reply, r.Error)
 		}
+	}
+	stop()
+	healed := flow.Ask(flow.Request[item, mended]{Consumer: "bank", Type: "charge"}, itemOf).Apply(func(*order, mended) {})
+	w.Handle(w.runner(define(healed, optional)).Subscription())
+	for _, reply := range lacking {
+		w.await(reply, "running look.up")
 	}
 }

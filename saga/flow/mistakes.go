@@ -1,7 +1,6 @@
 package flow
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"slices"
@@ -37,16 +36,6 @@ func warnOfForgottenField[S any](ctx context.Context, definition string, stored 
 		advice.ConvertedField.WarnOnce(ctx, definition).Str("definition", definition).Strs("stored", stored.Unknown).Strs("empty", empty).
 			Msg("a flow's Convert leaves a new field empty: if it was renamed, copy its value")
 	}
-}
-
-// isOtherReply reports whether a reply or an event decodes as an R without having any of its fields.
-func isOtherReply[R any](payload []byte) bool {
-	if string(bytes.TrimSpace(payload)) == "null" {
-		zero, err := json.Marshal(new(R))
-		return err == nil && string(zero) != "null" && string(zero) != "{}"
-	}
-	drift := shape.DriftOf(dataShape[R](), payload)
-	return len(drift.Added(nil)) > 0 && slices.Equal(drift.Missing, shape.DriftOf(dataShape[R](), []byte("{}")).Missing)
 }
 
 // renamedField implements flowstate.StepDefinition.Renamed. A field that the current payload omits too is only empty.

@@ -91,8 +91,8 @@ func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] {
 }
 
 // Undo sets the event that undoes the request. It is sent with the request's payload. Give an undo to every request
-// that has an effect, even in the last step: without one, a request that timed out may still take effect. If a deploy
-// renames a field of Q, the undos of open flows still have the old name, and flag their flows.
+// that has an effect, even in the last step: without one, a request that timed out may still take effect. The undos of open
+// flows keep their payload over a deploy, so a new field of Q must be optional, and a renamed one flags those flows.
 func (s AskStep[S, Q, R]) Undo(u Undo[Q]) AskStep[S, Q, R] {
 	s.def.Undo.To = flowstate.Address{Consumer: u.Consumer, Type: u.Type}
 	s.def.Renamed = renamedField[Q]
@@ -108,16 +108,13 @@ func (s AskStep[S, Q, R]) UndoWithin(d time.Duration) AskStep[S, Q, R] {
 }
 
 // Apply sets a function that updates the flow's data from the reply. It may run more than once, and must have no side
-// effects. A reply that is null, or has none of the fields of R, flags the flow.
+// effects. A reply that lacks a required field of R stalls the flow, until a deploy makes the field optional; see
+// [mesh.Handle].
 func (s AskStep[S, Q, R]) Apply(fn func(data *S, reply R)) AskStep[S, Q, R] {
 	s.def.Apply = applier(s.def.Name, fn, func(a flowstate.Answer) (reply R, err error) {
-		err = json.Unmarshal(a.Payload, &reply)
+		err = jsonfields.Unmarshal(a.Payload, &reply)
 		return reply, err
 	})
-	s.def.IsOtherReply = nil
-	if fn != nil {
-		s.def.IsOtherReply = isOtherReply[R]
-	}
 	return s
 }
 

@@ -111,7 +111,7 @@ func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
 
 		{steps{paid.UndoInLate()}, "paid:1 paid:2", "second_event:2 done"},
 		{steps{shipped, passed}, "shipped:1 paid:2", "passed_over:2 done"},
-		{steps{paid.Apply(func(*booking, int) {})}, "paid:null", "done mismatch"},
+		{steps{paid.Apply(func(*booking, int) {})}, "paid:null", "running code_failed"},
 	} {
 		if got := startScript(t, c.steps...).play(c.play); got != c.want {
 			t.Errorf("case %d, %.40s: got %q, want %q", i, c.play, got, c.want)

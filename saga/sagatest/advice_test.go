@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/logtest"
-	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"
@@ -35,15 +34,9 @@ func TestKitLogsAdviceAndFailsOnlyOnRequest(t *testing.T) {
 		Cents int
 		code  string
 	}
-	type sealed struct{ secret string }
 	for _, fail := range []bool{false, true} { // the second Env must get the same advice again
 		tb := &advisedTB{loggingTB: loggingTB{TB: t}}
 		env := outboxtest.New(tb, outboxtest.Config{FailOnAdvice: fail})
-		route := mesh.Topic[sealed]{Type: "sealed"}.For("vault")
-		env.Handle(mesh.Handle(route, func(context.Context, mesh.Delivery[sealed]) error { return nil }))
-		if route.New("1", sealed{"a"}).PayloadErr == nil {
-			t.Error("the payload that the advice is about can be written")
-		}
 		steps := []flow.Step[card]{flow.Sleep[card](30), flow.Await[card](shipped).Apply(func(c *card, _ string) { c.code = "456" })}
 		flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, flow.Definition[card]{Name: "sale", Steps: steps}))
 		flows.Start("1", card{code: "123"})
@@ -60,7 +53,7 @@ func TestKitLogsAdviceAndFailsOnlyOnRequest(t *testing.T) {
 		if fail {
 			got, empty = empty, got
 		}
-		wanted := []string{"written as {}", "duration-unit", `"in":"sale"`, `"in":"parcel.shipped"`, "Work.Result"}
+		wanted := []string{"duration-unit", `"in":"sale"`, `"in":"parcel.shipped"`, "Work.Result"}
 		lacks := slices.ContainsFunc(wanted, func(text string) bool { return !got.Has(text) })
 		if lacks || strings.Count(got.String(), "\n") != len(wanted) || empty.String() != "" {
 			t.Errorf("FailOnAdvice %t: want %q; the log is\n%s\nand the errors are\n%s", fail, wanted, &tb.log, &tb.errors)

@@ -41,7 +41,7 @@ func Read(ctx context.Context, d *handler.Deps) (client.Contracts, error) {
 		for _, r := range s.readersOf(eventType) {
 			t.Readers = append(t.Readers, client.ContractReader{
 				Subscription: r.Subscription, Consumer: r.Consumer, Shape: use(r.hash), CannotTell: r.Unknown, Running: r.running,
-				Tap: r.Tap, Reply: r.Reply, RefuseUnknown: r.RefuseUnknown, RequireFields: r.RequireFields,
+				Tap: r.Tap, Reply: r.Reply, RefuseUnknown: r.RefuseUnknown,
 			})
 		}
 		slices.SortStableFunc(t.Readers, func(a, b client.ContractReader) int {

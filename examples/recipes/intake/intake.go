@@ -91,7 +91,7 @@ type Payment struct {
 
 // Rewards rewards each payment once. Its route has no codec, so it reads the bytes as JSON.
 func Rewards(box outbox.Client[pgx.Tx]) mesh.Subscription {
-	rewards := outbox.Handle(box, mesh.Route[Payment]{Consumer: Received.Consumer, Type: Received.Type},
+	return outbox.Handle(box, mesh.Route[Payment]{Consumer: Received.Consumer, Type: Received.Type},
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
 			if d.Data.Cents <= 0 {
 				return mesh.Permanent(errors.New("the payment has no amount"))
@@ -99,6 +99,4 @@ func Rewards(box outbox.Client[pgx.Tx]) mesh.Subscription {
 			_, err := tx.Exec(ctx, `insert into rewards (customer, points) values ($1, $2)`, d.Data.Customer, d.Data.Cents/100)
 			return err
 		})
-	rewards.Payloads.RequireFields = true // or other JSON would be a payment of nothing
-	return rewards
 }

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh/event"
@@ -61,7 +62,7 @@ func classify(err error) *Failure {
 	f.goType = spans.ErrorType(err, (*event.PermanentError)(nil), (*event.RetryAfterError)(nil), (*undecodableError)(nil))
 	if errors.As(err, new(*undecodableError)) {
 		f.Code = event.CodeUndecodable
-		f.Permanent = true
+		f.Permanent = !jsonfields.IsIncomplete(err)
 	}
 	if errors.As(err, new(*event.PermanentError)) {
 		f.Permanent = true
@@ -153,8 +154,9 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	returned = true
 }
 
-// Undecodable returns the error for a payload that does not decode into the handler's type. The event is not retried,
-// unless err asks for that. The payload is then not at fault, so the failure gets the code of a handler's error.
+// Undecodable returns the error for a payload that does not decode into the handler's type. The event is retried if
+// the payload only lacks a field, or if err asks for a retry. In the latter case the payload is not at fault, so the failure
+// gets the code of a handler's error.
 func Undecodable(into any, err error) error {
 	if errors.As(err, new(*event.RetryAfterError)) || Postponement(err) != nil {
 		return fmt.Errorf("decode the payload: %w", err)

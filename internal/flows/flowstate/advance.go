@@ -120,13 +120,6 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	if refuses && t.pastNoReturn() {
 		t.keepRefusedEvent(s, def, *event)
 	}
-	if def.IsOtherReply != nil && def.IsOtherReply(event.Payload) {
-		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has applied an empty value, because its reply is null or of another type: "+
-			"check the result, and what consumer %s answers", s.Name, s.To.Consumer)})
-	}
-	if def.event(event.Type).isOther(*event) {
-		t.addLooseEnd(otherEvent(s.Name, *event))
-	}
 	t.Attempts = 0
 	if apply != nil {
 		t.noteBlank()

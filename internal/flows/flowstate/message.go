@@ -96,7 +96,6 @@ type StepDefinition struct {
 	Request    func(data json.RawMessage) (json.RawMessage, error)
 	Apply      func(data json.RawMessage, a Answer) (json.RawMessage, error) // applies the reply to the data
 
-	IsOtherReply func(payload []byte) bool // the reply gives Apply an empty value only because it has another type
 	// Renamed describes a field of a stored request that the request's type now calls otherwise, or returns "". current
 	// is the payload that Request makes now, if any.
 	Renamed func(stored, current json.RawMessage) string
@@ -114,13 +113,7 @@ type EventDefinition struct {
 	Type, AggregateType string // AggregateType is optional
 	Refuses             func(data json.RawMessage, a Answer) (refuses bool, reason string, err error)
 	Apply               func(data json.RawMessage, a Answer) (json.RawMessage, error)
-	IsOther             func(payload []byte) bool // like IsOtherReply, for Refuses and Apply
-	AllowMore           bool                      // further events are normal once the step is done
-}
-
-// isOther reports whether an event has another type than the step reads. e may be nil.
-func (e *EventDefinition) isOther(a Answer) bool {
-	return e != nil && e.IsOther != nil && e.IsOther(a.Payload)
+	AllowMore           bool // further events are normal once the step is done
 }
 
 // stored returns the step in the form in which a new flow stores it.

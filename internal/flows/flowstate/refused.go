@@ -3,6 +3,8 @@ package flowstate
 import (
 	"fmt"
 	"slices"
+
+	"jetmesh/internal/jsonx/jsonfields"
 )
 
 // An event that Check refuses may still have had an effect, such as a payment of the wrong amount. It reaches Late only
@@ -15,10 +17,10 @@ func refusedEvent(step string, event Answer, but string) LooseEnd {
 		"with UndoInLate, Late gets such events", step, clean(event.ID), event.Type, but)}
 }
 
-// otherEvent returns the loose end that flags a flow for an event that has none of its type's fields.
-func otherEvent(step string, event Answer) LooseEnd {
-	return LooseEnd{Step: step, Mismatch: fmt.Sprintf("step %s has read an empty value, because event %s (%s) is null or of another type: "+
-		"check the result, and what its publisher sends", step, clean(event.ID), event.Type)}
+// incompleteEvent returns the loose end that flags a flow for an event that Check cannot judge, because it lacks a field.
+func incompleteEvent(step string, event Answer, err error) LooseEnd {
+	return LooseEnd{Step: step, Mismatch: fmt.Sprintf("step %s cannot tell whether it refuses event %s (%s): give it back if it had an effect; %s",
+		step, clean(event.ID), event.Type, clean(err.Error()))}
 }
 
 // keepRefusedEvent makes a loose end of an event that has refused its step past the point of no return.
@@ -34,11 +36,11 @@ func (t *transition) keepRefusedEvent(s *Step, def *StepDefinition, event Answer
 func (t *transition) settleRefusals() {
 	var left []LooseEnd
 	for _, l := range t.LooseEnds {
-		switch {
-		case !t.refusesUndoneStep(l):
+		switch refuses, err := t.refusesUndoneStep(l); {
+		case jsonfields.IsIncomplete(err):
+			left = append(left, incompleteEvent(l.Step, l.Answer, err))
+		case !refuses || err != nil:
 			left = append(left, l)
-		case t.def.find(t.stepNamed(l.Step)).event(l.Answer.Type).isOther(l.Answer):
-			left = append(left, otherEvent(l.Step, l.Answer))
 		case t.dataDiffersAt(l.Step):
 			left = append(left, refusedEvent(l.Step, l.Answer, "its Check has run on other data than the step would have"))
 		default:
@@ -48,17 +50,17 @@ func (t *transition) settleRefusals() {
 	t.LooseEnds = left
 }
 
-func (t *transition) refusesUndoneStep(l LooseEnd) bool {
+func (t *transition) refusesUndoneStep(l LooseEnd) (bool, error) {
 	def := t.def.find(t.stepNamed(l.Step))
 	if def == nil || def.UndoInLate || t.Cause == nil {
-		return false
+		return false, nil
 	}
 	e := def.event(l.Answer.Type)
 	if e == nil || e.Refuses == nil {
-		return false
+		return false, nil
 	}
 	refuses, _, err := e.Refuses(t.Data, l.Answer)
-	return refuses && err == nil
+	return refuses, err
 }
 
 // dataDiffersAt reports whether an update or an Apply may lie between a step and the place where the flow has stopped.

@@ -15,6 +15,7 @@ type field struct {
 	name      string
 	typ       reflect.Type
 	index     []int // the field's path, as for reflect.Type.FieldByIndex
+	pointer   []int // the path of the innermost embedded pointer that it is behind, if any
 	tagged    bool
 	optional  bool
 	otherKeys bool // see Field
@@ -51,11 +52,17 @@ func (f field) hides(other field) bool {
 	return f.name == other.name && (f.tagged || !other.tagged)
 }
 
+// isBehind reports whether f is promoted through the embedded field with a path.
+func (f field) isBehind(path []int) bool {
+	return len(f.index) > len(path) && slices.Equal(f.index[:len(path)], path)
+}
+
 // declaredFields lists the fields of a struct and of its embedded structs, level by level.
 func declaredFields(t reflect.Type) (all []field) {
 	type embedded struct {
 		typ        reflect.Type
 		index      []int
+		pointer    []int
 		unsettable bool // behind an unexported embedded pointer, which decoding cannot allocate
 	}
 	visited := map[reflect.Type]bool{}
@@ -79,14 +86,17 @@ func declaredFields(t reflect.Type) (all []field) {
 				}
 				options := strings.Split(tag, ",")
 				name := nameOf(options[0])
-				f := field{name: sf.Name, typ: sf.Type, index: slices.Concat(s.index, sf.Index), tagged: name != ""}
+				f := field{name: sf.Name, typ: sf.Type, index: slices.Concat(s.index, sf.Index), pointer: s.pointer, tagged: name != ""}
 				unsettable := s.unsettable || !sf.IsExported() && inner != sf.Type
 				inlined := !f.tagged && slices.ContainsFunc(options[1:], func(o string) bool { return slices.Contains(embedOptions, o) })
 				switch {
 				case f.tagged:
 					f.name = name
 				case embeds || inlined && inner.Kind() == reflect.Struct:
-					next = append(next, embedded{inner, f.index, unsettable})
+					if inner != sf.Type {
+						f.pointer = f.index
+					}
+					next = append(next, embedded{inner, f.index, f.pointer, unsettable})
 					continue
 				case inlined && (inner.Kind() == reflect.Map || inner == reflect.TypeFor[json.RawMessage]()):
 					// No key has this name.
@@ -94,7 +104,8 @@ func declaredFields(t reflect.Type) (all []field) {
 					f.otherKeys = true
 				}
 				f.otherKeys = f.otherKeys || isSecondVersion() && slices.ContainsFunc(options[1:], func(o string) bool { return strings.HasPrefix(o, "case:") })
-				f.optional = unsettable || f.otherKeys || slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
+				f.optional = unsettable || f.otherKeys || sf.Type.Kind() == reflect.Pointer ||
+					slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
 				all = append(all, f)
 				if twice {
 					all = append(all, f) // a struct embedded twice at one level: the duplicates hide each other
@@ -125,12 +136,17 @@ func nameOf(tagged string) string {
 	return ""
 }
 
-// fieldFor returns the index of the field that a key sets, or -1. An exact match wins over the first case-insensitive
-// match. Since Go 1.27 that is the first of the least embedded ones.
+// fieldFor returns the index of the field that a key sets, or -1. An exact match wins.
 func fieldFor(fields []field, key string) int {
 	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == key }); i >= 0 {
 		return i
 	}
+	return foldedField(fields, key)
+}
+
+// foldedField returns the index of the first case-insensitive match, or -1. Since Go 1.27 that is the first of the least
+// embedded ones.
+func foldedField(fields []field, key string) int {
 	found := -1
 	for i, f := range fields {
 		if strings.EqualFold(f.name, key) && (found < 0 || isSecondVersion() && len(f.index) < len(fields[found].index)) {

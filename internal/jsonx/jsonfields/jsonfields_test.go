@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,9 +28,17 @@ func (p probe) MarshalJSON() ([]byte, error) {
 type generator struct {
 	*rand.Rand
 	structs int
+	repeats bool // payloads may repeat a key
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
+
+func (g *generator) count(n int) int {
+	if g.repeats {
+		return n
+	}
+	return min(n, 1)
+}
 
 // structType has few names, so that they collide. To let a decoded value show all that its payload lacked, each struct has a required
 // probe of its own, and fields that can be nil are optional.
@@ -82,7 +91,7 @@ func (g *generator) payload(t reflect.Type) string {
 		parts = g.members(t)
 		g.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
 	case t.Kind() == reflect.Map:
-		for range g.IntN(3) {
+		for range g.count(g.IntN(3)) {
 			parts = append(parts, pick(g, `"1":`, `"01":`, `"\u0031":`)+g.payload(t.Elem()))
 		}
 	default:
@@ -107,7 +116,7 @@ func (g *generator) members(t reflect.Type) (members []string) {
 				continue
 			}
 		}
-		for range pick(g, 0, 1, 1, 1, 1, 1, 1, 2, 2, 3) {
+		for range g.count(pick(g, 0, 1, 1, 1, 1, 1, 1, 2, 2, 3)) {
 			key := pick(g, name, name, name, strings.ToLower(name), strings.ToUpper(name),
 				strings.NewReplacer("K", `\u212a`, "s", "ſ", "A", `\u0041`, "é", `\u00c9`).Replace(name))
 			members = append(members, `"`+key+`":`+g.payload(f.Type))
@@ -116,56 +125,52 @@ func (g *generator) members(t reflect.Type) (members []string) {
 	return members
 }
 
-// withEmbedded copies a value and fills in its nil embedded pointers, whose fields Marshal would leave out.
-func withEmbedded(v reflect.Value) reflect.Value {
-	c := reflect.New(v.Type()).Elem()
-	c.Set(v)
-	switch v.Kind() {
-	case reflect.Pointer:
-		if !v.IsNil() {
-			c.Elem().Set(withEmbedded(v.Elem()))
-		}
-	case reflect.Slice, reflect.Array:
-		for i := range c.Len() {
-			c.Index(i).Set(withEmbedded(c.Index(i)))
-		}
-	case reflect.Map:
-		for _, key := range c.MapKeys() {
-			c.SetMapIndex(key, withEmbedded(c.MapIndex(key)))
-		}
-	case reflect.Struct:
-		for f, field := range c.Fields() {
-			if f.Anonymous && f.Type.Kind() == reflect.Pointer && field.IsNil() {
-				field.Set(reflect.New(f.Type.Elem()))
-			}
-			if f.IsExported() {
-				field.Set(withEmbedded(field))
-			}
-		}
+// repeatsKey reports whether an object in the next value has two keys that may set one field or entry.
+func repeatsKey(d *json.Decoder) (repeats bool) {
+	token, _ := d.Token()
+	if _, opens := token.(json.Delim); !opens {
+		return false
 	}
-	return c
+	var keys []string
+	for d.More() {
+		if token == json.Delim('{') {
+			key, _ := d.Token()
+			name := strings.TrimPrefix(key.(string), "0")
+			repeats = repeats || slices.ContainsFunc(keys, func(other string) bool { return strings.EqualFold(other, name) })
+			keys = append(keys, name)
+		}
+		repeats = repeatsKey(d) || repeats
+	}
+	_, _ = d.Token()
+	return repeats
 }
 
 // encoding/json is the judge: a payload lacks a field if its decoded value, encoded again, shows a probe that was not set.
-func TestMissingAgreesWithDecodingOfRandomTypes(t *testing.T) {
+// Decoding merges the values of a repeated key, whereas Check wants each of them complete.
+func TestCheckAgreesWithDecodingOfRandomTypes(t *testing.T) {
 	t.Parallel()
 	verdicts := map[bool]int{}
-	for seed := range uint64(300) {
-		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	for seed := range uint64(600) {
+		g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), repeats: seed%2 == 0}
 		typ := g.structType(1 + g.IntN(3))
 		for range 15 {
 			payload, into := []byte(g.payload(typ)), reflect.New(typ)
 			if json.Unmarshal(payload, into.Interface()) != nil {
 				continue // a key has hit a field of another type
 			}
-			decoded, err := json.Marshal(withEmbedded(into).Interface())
+			decoded, err := json.Marshal(into.Interface())
 			if err != nil {
 				t.Fatal(err)
 			}
 			lacks := bytes.Contains(decoded, []byte("unset"))
+			tokens := json.NewDecoder(bytes.NewReader(payload))
+			tokens.UseNumber()
+			if !lacks && repeatsKey(tokens) {
+				continue
+			}
 			verdicts[lacks]++
-			if field, err := jsonfields.Missing(typ, payload); err != nil || (field != "") != lacks {
-				t.Fatalf("seed %d: got missing field %q and error %v, want a missing field: %v\ntype    %s\npayload %s\ndecoded %s", seed, field, err, lacks, typ, payload, decoded)
+			if err := jsonfields.Check(typ, payload); (err != nil) != lacks {
+				t.Fatalf("seed %d: got %v, want a missing field: %v\ntype    %s\npayload %s\ndecoded %s", seed, err, lacks, typ, payload, decoded)
 			}
 		}
 	}

@@ -68,12 +68,13 @@ func encodingOf(contentType string, shaped bool) string {
 	return media
 }
 
-// value compares two nodes. optional says that the reader's field may be null, even with RequireFields.
+// value compares two nodes. optional says that the reader's field may be null.
 func (c *comparison) value(w, r *node, path string, optional bool) {
 	w, writesNull := c.writer.resolve(w)
 	r, takesNull := c.reader.Shape.resolve(r)
-	if writesNull && !optional && (!takesNull || path == "") && c.reader.refusesNull(r) {
-		c.found.add(Refused, path, "requires the fields of %s, which may be null", label(path))
+	fromMap := w.Values != nil // a nil map is no worse than an empty one, and its keys are unknown anyway
+	if writesNull && !fromMap && !optional && !takesNull && c.reader.refusesNull(r, path) {
+		c.found.add(Refused, path, "requires a value for %s, which may be null", label(path))
 	}
 	if c.seen[[2]*node{w, r}] {
 		return
@@ -160,7 +161,7 @@ func (c *comparison) fields(w, r *node, path string) {
 		switch at := join(path, key); {
 		case len(names) == 1:
 			c.used = append(c.used, at)
-			c.value(w.Properties[key], r.Properties[names[0]], at, !r.requires(names[0]))
+			c.value(w.Properties[key], r.Properties[names[0]], at, r.mayOmit(names[0]))
 		case len(names) > 1:
 			c.found.add(Opaque, at, ambiguous, label(at))
 		case c.reader.RefuseUnknown:
@@ -169,12 +170,12 @@ func (c *comparison) fields(w, r *node, path string) {
 	}
 	for _, name := range r.names() {
 		field, _ := c.reader.Shape.resolve(r.Properties[name])
-		switch at, required := join(path, name), c.reader.RequireFields && r.requires(name); {
+		switch at, required := join(path, name), c.reader.Shape.demands(r, name, written); {
 		case !written[name] && required:
-			c.found.add(Refused, at, "requires %s (%s), which %s", label(at), field.describe(), c.absent)
+			c.found.add(Lacking, at, "reads %s (%s), which %s", label(at), field.describe(), c.absent)
 		case !written[name]:
 			c.found.add(Missing, at, "reads %s (%s), which %s", label(at), field.describe(), c.absent)
-		case !always[name] && required:
+		case !always[name] && c.reader.Shape.demands(r, name, always):
 			c.found.add(Refused, at, "requires %s (%s), which may be omitted", label(at), field.describe())
 		}
 	}
@@ -186,9 +187,12 @@ const (
 	unknownField = "refuses unknown fields, and does not know %s"
 )
 
-// refusesNull reports whether RequireFields would refuse null as the value of the resolved node n, because n has
-// required fields.
-func (r Reader) refusesNull(n *node) bool {
+// refusesNull reports whether null is refused as the value of the resolved node n: n has required fields, or is the whole
+// payload and a scalar.
+func (r Reader) refusesNull(n *node, path string) bool {
+	if path == "" && n.isScalar() {
+		return true
+	}
 	for range 8 { // arrays of arrays
 		if n.Length == nil || *n.Length == 0 {
 			break
@@ -199,7 +203,16 @@ func (r Reader) refusesNull(n *node) bool {
 			return false
 		}
 	}
-	return r.RequireFields && len(n.Required) > 0
+	return slices.ContainsFunc(n.Required, func(name string) bool { return r.Shape.demands(n, name, nil) })
+}
+
+// isScalar reports whether n is a number, a bool or a string that has no decoder of its own.
+func (n *node) isScalar() bool {
+	switch n.Type.name {
+	case integer, number, boolean:
+		return true
+	}
+	return n.Type.name == text && n.Format == "" && n.Opaque == ""
 }
 
 // isJSONNumber reports whether n is a json.Number, which also decodes from a string that holds a number.

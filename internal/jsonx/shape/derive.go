@@ -15,22 +15,28 @@ import (
 const maxNodes = 5000
 
 // OfWriter returns the shape of what encoding/json writes for a type.
-func OfWriter(t reflect.Type) Shape { return derive(t, true) }
+func OfWriter(t reflect.Type) Shape { return derive(t, deriver{writes: true}) }
 
-// OfReader returns the shape of what encoding/json reads into a type. Its required fields are those without omitempty
-// or omitzero.
-func OfReader(t reflect.Type) Shape { return derive(t, false) }
+// OfReader returns the shape of what a handler reads into a type. Its required fields are those of [jsonfields.Check].
+func OfReader(t reflect.Type) Shape { return derive(t, deriver{checks: true}) }
+
+// OfStored returns the shape of a type whose values a saga or a flow stores and reads back. Its required fields are those
+// without omitempty or omitzero, because a nil pointer is stored too.
+func OfStored(t reflect.Type) Shape { return derive(t, deriver{}) }
 
 type deriver struct {
 	writes bool
+	checks bool                    // it reads payloads of other programs
 	open   map[reflect.Type]bool   // the types that are being derived
 	names  map[reflect.Type]string // the names of recursive types; numbered, so that renaming a Go type changes nothing
 	defs   map[string]*node
 	nodes  int
 }
 
-func derive(t reflect.Type, writes bool) Shape {
-	d := deriver{writes: writes, open: map[reflect.Type]bool{}, names: map[reflect.Type]string{}, defs: map[string]*node{}}
+func derive(t reflect.Type, d deriver) Shape {
+	d.open = map[reflect.Type]bool{}
+	d.names = map[reflect.Type]string{}
+	d.defs = map[string]*node{}
 	root := d.node(t)
 	if d.nodes > maxNodes {
 		return Shape{&node{Opaque: "a type with over " + strconv.Itoa(maxNodes) + " fields"}}
@@ -193,6 +199,9 @@ func (d *deriver) object(t reflect.Type) *node {
 			}
 		case f.Unsettable:
 			field = &node{Opaque: "a field behind an unexported embedded pointer"}
+		case d.checks:
+			optional = f.Optional || f.Indirect
+			n.requireWith(f.RequiredWith, f.Name)
 		}
 		n.Properties[f.Name] = field
 		if !optional {
@@ -200,6 +209,15 @@ func (d *deriver) object(t reflect.Type) *node {
 		}
 	}
 	return n
+}
+
+func (n *node) requireWith(others []string, name string) {
+	for _, other := range others {
+		if n.Dependent == nil {
+			n.Dependent = map[string][]string{}
+		}
+		n.Dependent[other] = append(n.Dependent[other], name)
+	}
 }
 
 // quote applies the tag option ",string".

@@ -4,6 +4,7 @@
 // because a type may encode and decode differently. The rule:
 //
 //   - A writer is safe for a reader if every field that the reader has is written, with a type that it can decode.
+//   - A field that the reader requires must be in every payload; see [jsonfields.Check].
 //   - Other fields pass, unless the reader refuses unknown fields.
 //   - Where code decides the form, as in a custom marshaler, the verdict is [CannotTell], never [Safe].
 //

@@ -52,7 +52,6 @@ type Reader struct {
 	Tap           bool   `json:"tap,omitempty"`
 	Reply         bool   `json:"reply,omitempty"` // the payload is the reply to a flow's request of this type
 	RefuseUnknown bool   `json:"refuseUnknown,omitempty"`
-	RequireFields bool   `json:"requireFields,omitempty"`
 	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
 	Late          bool   `json:"lateMayRead,omitempty"`    // with Ignores: but a flow's Late may decode it as Shape
 	ContentType   string `json:"contentType,omitempty"`    // set if a codec reads only this content type

@@ -27,11 +27,11 @@ func TestVerdictAgreesWithDecoding(t *testing.T) {
 		plan := randomStruct(rng, 2)
 		wType, rType := plan.build(), plan.mutated(rng).build()
 		w := shape.Writer{Shape: shape.OfWriter(wType)}
-		r := shape.Reader{Shape: shape.OfReader(rType), RefuseUnknown: rng.IntN(4) == 0, RequireFields: rng.IntN(4) == 0}
+		r := shape.Reader{Shape: shape.OfReader(rType), RefuseUnknown: rng.IntN(4) == 0}
 		fail := func(format string, args ...any) {
 			t.Helper()
-			t.Fatalf("seed %d\nwriter %v\nreader %v\nRefuseUnknown %t, RequireFields %t\n"+format,
-				append([]any{seed, wType, rType, r.RefuseUnknown, r.RequireFields}, args...)...)
+			t.Fatalf("seed %d\nwriter %v\nreader %v\nRefuseUnknown %t\n"+format,
+				append([]any{seed, wType, rType, r.RefuseUnknown}, args...)...)
 		}
 		var schema *jsonschema.Schema
 		if seed%10 == 0 { // compiling is slow
@@ -48,7 +48,7 @@ func TestVerdictAgreesWithDecoding(t *testing.T) {
 			tried := shape.Try(r, payload)
 			// With ",string", encoding/json stores any text that begins with a digit in a json.Number. Try is stricter.
 			unjudged := hasKind(tried, shape.Opaque, shape.Altered) || ok && strings.Contains(reasons(tried), "(number in a string)")
-			if refuses := hasKind(tried, shape.Mismatch, shape.Refused); refuses == ok && !unjudged {
+			if refuses := hasKind(tried, shape.Mismatch, shape.Lacking, shape.Refused); refuses == ok && !unjudged {
 				fail("%s decodes: %t, but Try found %v", payload, ok, tried)
 			}
 			if schema != nil {
@@ -88,8 +88,7 @@ func decode(payload []byte, t reflect.Type, r shape.Reader) (any, bool) {
 	if decoder.Decode(into) != nil {
 		return nil, false
 	}
-	missing, err := jsonfields.Missing(t, payload)
-	return into, !r.RequireFields || missing == "" && err == nil
+	return into, jsonfields.Check(t, payload) == nil
 }
 
 // covers reports whether got has a value wherever want has one.

@@ -20,10 +20,11 @@ type Kind string
 
 // The kinds of findings.
 const (
-	Missing  Kind = "missing"  // it silently stays empty
+	Missing  Kind = "missing"  // it is optional, and silently stays empty
+	Lacking  Kind = "lacking"  // it is required, so the payload is refused
 	Mismatch Kind = "mismatch" // it does not decode
 	Altered  Kind = "altered"  // it decodes, but to another value
-	Refused  Kind = "refused"  // RefuseUnknown or RequireFields refuses the payload
+	Refused  Kind = "refused"  // it is unknown to RefuseUnknown, or required but null or sometimes omitted
 	Opaque   Kind = "opaque"   // custom code decides its JSON form
 )
 
@@ -34,6 +35,9 @@ type Finding struct {
 	Field   string  `json:"field,omitempty"` // a path as in [Field]; empty for the whole payload
 	Reason  string  `json:"reason"`          // continues a sentence that begins with the reader's name
 }
+
+// IsAbsent reports whether the finding is of a field that is not written at all.
+func (f Finding) IsAbsent() bool { return f.Kind == Missing || f.Kind == Lacking }
 
 // A Result lists findings, each once. An empty result is safe.
 type Result []Finding

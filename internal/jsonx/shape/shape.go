@@ -15,21 +15,22 @@ type Shape struct{ root *node }
 
 // A node is the part of JSON Schema that Go types need. Files and NATS store its JSON.
 type node struct {
-	Ref        string           `json:"$ref,omitempty"`
-	AnyOf      []*node          `json:"anyOf,omitempty"` // a reference, then null
-	Type       types            `json:"type,omitzero"`
-	Format     string           `json:"format,omitempty"`
-	Encoding   string           `json:"contentEncoding,omitempty"`
-	Quoted     string           `json:"x-quoted,omitempty"`
-	Opaque     string           `json:"x-opaque,omitempty"`
-	Properties map[string]*node `json:"properties,omitempty"`
-	Required   []string         `json:"required,omitempty"`
-	Keys       *node            `json:"propertyNames,omitempty"`        // of a map; nil for any string
-	Values     *node            `json:"additionalProperties,omitempty"` // set only for a map
-	Items      *node            `json:"items,omitempty"`
-	MinItems   *int             `json:"minItems,omitempty"`
-	Length     *int             `json:"maxItems,omitempty"` // set only for a Go array
-	Defs       map[string]*node `json:"$defs,omitempty"`
+	Ref        string              `json:"$ref,omitempty"`
+	AnyOf      []*node             `json:"anyOf,omitempty"` // a reference, then null
+	Type       types               `json:"type,omitzero"`
+	Format     string              `json:"format,omitempty"`
+	Encoding   string              `json:"contentEncoding,omitempty"`
+	Quoted     string              `json:"x-quoted,omitempty"`
+	Opaque     string              `json:"x-opaque,omitempty"`
+	Properties map[string]*node    `json:"properties,omitempty"`
+	Required   []string            `json:"required,omitempty"`
+	Dependent  map[string][]string `json:"dependentRequired,omitempty"`    // by a field: those that a reader then requires
+	Keys       *node               `json:"propertyNames,omitempty"`        // of a map; nil for any string
+	Values     *node               `json:"additionalProperties,omitempty"` // set only for a map
+	Items      *node               `json:"items,omitempty"`
+	MinItems   *int                `json:"minItems,omitempty"`
+	Length     *int                `json:"maxItems,omitempty"` // set only for a Go array
+	Defs       map[string]*node    `json:"$defs,omitempty"`
 }
 
 const (
@@ -131,6 +132,33 @@ func (s Shape) resolve(n *node) (_ *node, null bool) {
 
 func (n *node) names() []string           { return slices.Sorted(maps.Keys(n.Properties)) }
 func (n *node) requires(name string) bool { return slices.Contains(n.Required, name) }
+
+// mayOmit reports whether a reader of the object n takes null for a field, whatever the field's type requires.
+func (n *node) mayOmit(name string) bool {
+	for _, with := range n.Dependent {
+		if slices.Contains(with, name) {
+			return false
+		}
+	}
+	return !n.requires(name)
+}
+
+// demands reports whether a reader of the object n refuses a payload that lacks a field. present has the payload's fields.
+func (s Shape) demands(n *node, name string, present map[string]bool) bool {
+	for other, with := range n.Dependent {
+		if present[other] && slices.Contains(with, name) {
+			return true
+		}
+	}
+	return n.requires(name) && !s.isPointer(n.Properties[name])
+}
+
+// isPointer recognizes the pointers that a writer's shape lists as required, as does a reader's from before release 0.9.
+// A pointer to a slice, to a map or to an opaque type looks like its target.
+func (s Shape) isPointer(n *node) bool {
+	n, null := s.resolve(n)
+	return null && n.Values == nil && n.Encoding == "" && (n.Items == nil || n.Length != nil)
+}
 
 // fieldsFor returns the fields that a JSON key may set: the field of that exact name, or else all fields that differ
 // from the key only in letter case. If there are several, encoding/json takes the first declared, but a shape does not

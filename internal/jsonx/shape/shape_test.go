@@ -91,9 +91,7 @@ func TestFieldsAndTheirReaders(t *testing.T) {
 
 func TestReasonsNameTheField(t *testing.T) {
 	strict := reader[struct{ Cents, At, Lines json.RawMessage }]()
-	demanding := reader[one[line]]()
 	strict.RefuseUnknown = true
-	demanding.RequireFields = true
 	for want, got := range map[string]shape.Result{
 		"safe": shape.Compare(writer[order](), reader[struct{ Cents float64 }]()),
 		`breaks: reads "Lines[].Name" (string), which is not written`: shape.Compare(
@@ -102,7 +100,7 @@ func TestReasonsNameTheField(t *testing.T) {
 		`breaks: reads "V" (string), which is written as base64 string`: shape.Compare(writer[one[[]byte]](), reader[one[string]]()),
 		`breaks: reads "V" as exactly 2 items`:                          shape.Compare(writer[one[[]int]](), reader[one[[2]int]]()),
 		`breaks: reads "Id" from several fields`:                        shape.Compare(writer[struct{ ID, Id int }](), reader[struct{ Id int }]()),
-		`breaks: requires the fields of "V", which may be null`:         shape.Compare(writer[one[*line]](), demanding),
+		`breaks: requires a value for "V", which may be null`:           shape.Compare(writer[one[*line]](), reader[one[line]]()),
 		`refuses unknown fields, and does not know "prices"`:            shape.Compare(writer[order](), strict),
 		`breaks: reads "cents" (integer), which would no longer be written`: shape.CompareChange(
 			writer[order](), writer[struct{ Amount int }](), reader[struct {

@@ -168,7 +168,8 @@ func fieldList(paths []string) string {
 // change may add fields or remove fields. A change that does both looks like a rename, and is a break.
 func CompareStored(before, after Shape) Result {
 	found := slices.DeleteFunc(Compare(Writer{Shape: before}, Reader{Shape: after}), func(f Finding) bool {
-		return f.Kind == Missing || slices.Contains(Compare(Writer{Shape: before}, Reader{Shape: before}), f)
+		return f.IsAbsent() || f.Kind == Refused || // stored data is never refused
+			slices.Contains(Compare(Writer{Shape: before}, Reader{Shape: before}), f)
 	})
 	only := func(a, b Shape) (paths []string) {
 		others := b.Fields()

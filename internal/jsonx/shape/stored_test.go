@@ -16,7 +16,7 @@ func TestOnlyAnUnknownAndAMissingFieldMakeARename(t *testing.T) {
 		Lines []line          `json:"lines"`
 		ByTag map[string]line `json:"byTag"`
 	}
-	s := shape.OfReader(reflect.TypeFor[cart]())
+	s := shape.OfStored(reflect.TypeFor[cart]())
 	for _, c := range []struct {
 		stored  string
 		blank   []string
@@ -38,7 +38,7 @@ func TestOnlyAnUnknownAndAMissingFieldMakeARename(t *testing.T) {
 }
 
 func TestStoredTypeMayOnlyGainOrOnlyLoseFields(t *testing.T) {
-	before := shape.OfReader(reflect.TypeFor[struct{ A, B int }]())
+	before := shape.OfStored(reflect.TypeFor[struct{ A, B int }]())
 	for after, safe := range map[reflect.Type]bool{
 		reflect.TypeFor[struct{ A, B, C int }](): true,
 		reflect.TypeFor[struct{ A int }]():       true,
@@ -48,7 +48,7 @@ func TestStoredTypeMayOnlyGainOrOnlyLoseFields(t *testing.T) {
 			C int `json:",omitempty"`
 		}](): false,
 	} {
-		if found := shape.CompareStored(before, shape.OfReader(after)); (len(found) == 0) != safe {
+		if found := shape.CompareStored(before, shape.OfStored(after)); (len(found) == 0) != safe {
 			t.Errorf("%s: got %v, want safe: %t", after, found, safe)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// Try returns every reason why r may fail to read a payload. An absent field is a finding unless its tag has omitempty
-// or omitzero. Findings name fields, but never contain a value, or a key of one of the reader's maps.
+// Try returns every reason why r may fail to read a payload. An absent field is a finding unless it is optional.
+// Findings name fields, but never contain a value, or a key of one of the reader's maps.
 func Try(r Reader, payload []byte) Result {
 	t := trial{reader: r}
 	if r.Ignores {
@@ -51,10 +51,12 @@ func (t *trial) value(v any, r *node, path string, optional bool) {
 	stored, fits := "", false
 	switch v := v.(type) {
 	case nil:
-		if !optional && (!takesNull || path == "") && t.reader.refusesNull(r) {
-			t.found.add(Refused, path, "requires the fields of %s, which is null", label(path))
-		} else if path == "" {
+		switch {
+		case optional || takesNull || !t.reader.refusesNull(r, path):
+		case path == "" && r.Type.name == object:
 			t.absent(r, nil, path)
+		default:
+			t.found.add(Refused, path, "requires a value for %s, which is null", label(path))
 		}
 		return
 	case map[string]any:
@@ -120,7 +122,7 @@ func (t *trial) object(v map[string]any, r *node, path string) {
 		}
 		switch at := join(path, key); {
 		case len(names) == 1:
-			t.value(v[key], r.Properties[names[0]], join(path, names[0]), !r.requires(names[0]))
+			t.value(v[key], r.Properties[names[0]], join(path, names[0]), r.mayOmit(names[0]))
 		case len(names) > 1:
 			t.found.add(Opaque, at, ambiguous, label(at))
 		case t.reader.RefuseUnknown:
@@ -144,15 +146,10 @@ func (t *trial) key(key string, r *node, path string) {
 }
 
 func (t *trial) absent(r *node, present map[string]bool, path string) {
-	kind, verb := Missing, "reads"
-	if t.reader.RequireFields {
-		kind = Refused
-		verb = "requires"
-	}
-	for _, name := range r.Required {
-		if at := join(path, name); !present[name] {
+	for _, name := range r.names() {
+		if at := join(path, name); !present[name] && t.reader.Shape.demands(r, name, present) {
 			field, _ := t.reader.Shape.resolve(r.Properties[name])
-			t.found.add(kind, at, "%s %s (%s), which the payload lacks", verb, label(at), field.describe())
+			t.found.add(Lacking, at, "reads %s (%s), which the payload lacks", label(at), field.describe())
 		}
 	}
 }

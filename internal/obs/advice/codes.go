@@ -23,7 +23,6 @@ const (
 	MissingSagaRelay   Code = "missing-saga-relay"
 	NoBackupKey        Code = "no-backup-key"
 	OwnEvent           Code = "own-event"
-	RenamedField       Code = "renamed-field"
 	ReplacedSchedule   Code = "replaced-schedule"
 	RetriesDiffer      Code = "retries-differ"
 	ReusedAggregate    Code = "reused-aggregate"

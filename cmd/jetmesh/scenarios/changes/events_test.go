@@ -36,7 +36,7 @@ func TestChangeANewServiceGetsThePast(t *testing.T) {
 
 func TestChangeAFieldIsRenamed(t *testing.T) {
 	c := clitest.NewChangingMesh(t)
-	code := clitest.ServiceCode{Name: "mail", Consumers: "mail", Payloads: mesh.Payloads{RequireFields: true, RefuseUnknown: true}}
+	code := clitest.ServiceCode{Name: "mail", Consumers: "mail", Payloads: mesh.Payloads{RefuseUnknown: true}}
 	stop := c.Deploy("old", code)
 	c.Traffic("mail")
 	other := meshtest.Event("mail")
