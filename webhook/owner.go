@@ -8,14 +8,15 @@ import (
 	"strconv"
 	"strings"
 
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/mesh"
 )
 
 // Owner makes an endpoint the handler of its consumers, so that a service in any language can handle events as signed
 // HTTP requests. The response decides the event's status: 2xx means handled, 410 and 422 make it a dead letter, and
-// everything else is retried. MaxAttempts defaults to 10, as for a Go handler. Types, Match and Start must be empty,
-// because an owner gets every event, starting with the oldest. Requests carry the event's headers; see
-// [EventHeaderPrefix].
+// everything else is retried. As for a Go handler, the retries last 23 hours unless MaxAttempts is set. Types, Match and
+// Start must be empty, because an owner gets every event, starting with the oldest. Requests carry the event's headers;
+// see [EventHeaderPrefix].
 func Owner(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(true, nil)
 	if err == nil && (len(cfg.Types) > 0 || cfg.Match != nil) {
@@ -25,6 +26,9 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
 		s.Name = cmp.Or(cfg.Name, consumer)
 		s.MaxAttempts = cfg.MaxAttempts
+		if cfg.MaxAttempts == 0 {
+			s.RetryFor = defaults.RetryFor
+		}
 		return s
 	})
 }

@@ -21,7 +21,7 @@ type Endpoint struct {
 	Name      string   `json:"name"`
 	Consumers []string `json:"consumers"`       // the consumers whose events are delivered; default "webhook"; immutable
 	Types     []string `json:"types,omitempty"` // event types, such as order.created or the prefix order.*; empty means all
-	// MaxAttempts is at most 1000; default 300, or 10 for an owner. The registry moves the value to MaxRetries.
+	// MaxAttempts is at most 1000; default 300. An owner without it retries for 23 h. The registry moves the value to MaxRetries.
 	MaxAttempts int `json:"-"`
 	// MaxRetries is the field in which a stored endpoint has its limit. It too counts the first attempt.
 	MaxRetries int `json:"maxRetries,omitempty"`

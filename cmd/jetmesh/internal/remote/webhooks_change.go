@@ -49,7 +49,7 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "request timeout, from connecting to the end of the response, 1s to 5m (default 15s)")
 	flags.IntVar(&in.Concurrency, "concurrency", 0, "concurrent requests (default 16)")
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
-	flags.IntVar(&in.MaxRetries, "max-attempts", 0, "attempts, including the first (default 300: about a day; 10 with --owner)")
+	flags.IntVar(&in.MaxRetries, "max-attempts", 0, "attempts, including the first (default 300: about a day; with --owner, as many as fit into 23 hours)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
 	settings.CommandLineOnly(cmd, "name", "url", "type", "topic", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-attempts", "disable-after")
