@@ -184,6 +184,15 @@ func (c *Cache) Peek() Snapshot {
 	return c.latest
 }
 
+// Known is [Cache.Peek] for a caller that would take an empty snapshot for a fact. Just after the start, it waits briefly
+// for the first one, and reports whether that has come.
+func (c *Cache) Known(ctx context.Context) (snap Snapshot, ok bool) {
+	if snap = c.Peek(); snap.At.IsZero() {
+		snap = c.Recent(ctx)
+	}
+	return snap, !snap.At.IsZero()
+}
+
 // Last is like [Cache.Peek], but triggers no refresh.
 func (c *Cache) Last() Snapshot {
 	c.mu.Lock()

@@ -16,7 +16,10 @@ func (s *Handlers) addHealth(ctx context.Context, list []client.WebhookEndpoint)
 	if len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
-	snap := s.Snapshots.Peek()
+	snap, known := s.Snapshots.Known(ctx)
+	if !known {
+		return
+	}
 	snap.Endpoints = list
 	facts := snap.HealthFacts(ctx, snap.Tally(s.Failures))
 	durables := map[string]*mesh.SubscriptionState{}

@@ -61,7 +61,10 @@ func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndp
 	if len(list) == 0 || access.ActorOf(ctx).Name == "" {
 		return
 	}
-	snap := s.Snapshots.Peek()
+	snap, known := s.Snapshots.Known(ctx)
+	if !known {
+		return
+	}
 	snap.Endpoints = list
 	t, backlogs := snap.Tally(s.Failures), snap.Backlogs()
 	for i := range list {

@@ -79,7 +79,7 @@ func buildThis(t *testing.T, programs ...string) release {
 func build(t *testing.T, name, source string, programs []string) release {
 	t.Helper()
 	r := release{name, t.TempDir()}
-	args := []string{"go", "build", "-trimpath", "-ldflags=-s -w", "-o", r.dir + string(filepath.Separator), "./cmd/jetmesh"}
+	args := []string{"go", "build", "-trimpath", "-tags=release_" + name, "-ldflags=-s -w", "-o", r.dir + string(filepath.Separator), "./cmd/jetmesh"}
 	for _, program := range programs {
 		args = append(args, "./cmd/jetmesh/testdata/"+program)
 	}

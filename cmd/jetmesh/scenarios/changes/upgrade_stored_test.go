@@ -149,6 +149,7 @@ func (d *depot) call(method, path, idempotencyKey, body string) (answer map[stri
 // records returns each field of each record that an operator can list or open, by its path.
 func (d *depot) records() map[string]any {
 	d.t.Helper()
+	d.call("GET", "overview", "", "") // waits until the server has counted the events
 	fields := map[string]any{}
 	var add func(path string, value any)
 	add = func(path string, value any) {

@@ -68,9 +68,8 @@ func run() error {
 	}
 	defer pool.Close()
 	d := &depot{pool: pool, box: outbox.New(pool)}
-	defaults := mesh.Defaults{Release: "0.8", Tenant: "tenant"}
 	d.defineFlows()
-	if err := d.defineSagas(defaults); err != nil {
+	if err := d.defineSagas(); err != nil {
 		return err
 	}
 
@@ -178,7 +177,7 @@ func (d *depot) defineFlows() {
 
 type sale struct{ saga.AggregateRoot }
 
-func (d *depot) defineSagas(defaults mesh.Defaults) (err error) {
+func (d *depot) defineSagas() (err error) {
 	pay := saga.Action[*sale, item, string]{
 		Code: "pay",
 		Forward: func(ctx context.Context, _ saga.Key, _ *sale, i item) (string, error) {

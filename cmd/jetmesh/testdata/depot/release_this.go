@@ -1,0 +1,7 @@
+//go:build release_this
+
+package main
+
+import "jetmesh/mesh"
+
+var defaults = mesh.Defaults{Tenant: "tenant"}
