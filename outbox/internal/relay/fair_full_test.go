@@ -139,12 +139,17 @@ func (s *shop) warnings() (list []string) {
 }
 
 func TestQuietTenantPassesAFloodWhichKeepsItsRate(t *testing.T) {
+	sixteenForTheFlood := func(s *shop) mesh.Subscription {
+		sub := s.billing()
+		sub.Concurrency = 18 // an eighth is kept for quiet tenants
+		return sub
+	}
 	for name, change := range map[string]func(*shop) mesh.Subscription{
-		"written": (*shop).billing,
+		"written": sixteenForTheFlood,
 		"published": func(s *shop) mesh.Subscription {
 			s.publishes = true
 			s.Tuning.MaxUnsettled = 600
-			return s.billing()
+			return sixteenForTheFlood(s)
 		},
 		"webhooks without an owner": func(s *shop) mesh.Subscription {
 			sub := s.billing()
