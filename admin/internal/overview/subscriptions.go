@@ -36,9 +36,6 @@ func subscriptionCauses(o *draft, snap *snapshot.Snapshot, facts *subhealth.Fact
 		}
 		addMissingHandler(o, sub.Name, &h)
 		*byLevel[h.Level]++
-		if len(h.Conditions) == 1 && h.Conditions[0].Planned {
-			o.Health.Planned++
-		}
 		o.Subscriptions.Total++
 		if sub.Durable.Paused {
 			o.Subscriptions.Paused++

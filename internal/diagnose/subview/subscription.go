@@ -57,7 +57,7 @@ func Health(h subhealth.Health) *client.SubscriptionHealth {
 	to := &client.SubscriptionHealth{State: h.State, Level: h.Level, Waiting: h.Waiting, Retrying: h.Retrying, Exhausted: h.Exhausted, OldestAt: h.OldestAt}
 	var conditions []client.HealthCondition
 	for _, c := range h.Conditions {
-		conditions = append(conditions, client.HealthCondition{State: c.State, Cause: causeOf(c), Level: c.Level, Evidence: c.Evidence, Planned: c.Planned, Remedy: c.Remedy, Since: c.Since.UTC()})
+		conditions = append(conditions, client.HealthCondition{State: c.State, Cause: causeOf(c), Level: c.Level, Evidence: c.Evidence, Remedy: c.Remedy, Since: c.Since.UTC()})
 		to.Conditions = &conditions
 	}
 	return to

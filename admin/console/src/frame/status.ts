@@ -41,7 +41,7 @@ export function trouble(kinds: readonly Cause['kind'][]): { dead: number; failed
   if (kinds.includes('subscription') && o?.health) {
     const unattended = (all: readonly Cause[]) => all.filter((c) => c.code === 'subscription-unattended').length;
     const folded = unattended(o.causes) - unattended(o.problems ?? o.causes); // a stopped service counts once
-    return { dead: o.health.attention - folded, failed: o.health.notice - (o.health.planned ?? 0) };
+    return { dead: o.health.attention - folded, failed: o.health.notice };
   }
   for (const total of o?.problemTotals ?? o?.causeTotals ?? []) {
     if (!kinds.some((kind) => kind === total.kind)) continue;

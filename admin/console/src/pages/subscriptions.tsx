@@ -11,7 +11,7 @@ import { copy } from '../parts/copy';
 import { Count, Failing, NotCopied } from '../parts/counts';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
-import { lookOf, oldestWait, shownHealth, stateWords } from '../parts/health';
+import { lookOf, oldestWait, stateWords } from '../parts/health';
 import { keyOf, namesOf, useHeld } from '../parts/held';
 import { Icon } from '../parts/icon';
 import { displayName } from '../parts/names';
@@ -66,7 +66,7 @@ function summary(rows: readonly Row[], services: Services): string {
 
 function verdicts(rows: readonly Row[]): string {
   const urgent = rows.filter((r) => r.condition.rank > 2).length;
-  const others = Map.groupBy(rows.filter((r) => (shownHealth(r.sub.health)?.level ?? 'notice') === 'notice' && r.condition.rank <= 2), (r) => lookOf(r.sub.health).word);
+  const others = Map.groupBy(rows.filter((r) => (r.sub.health?.level ?? 'notice') === 'notice' && r.condition.rank <= 2), (r) => lookOf(r.sub.health).word);
   const said = [...others].map(([word, { length: n }]) => `${number(n)} ${stateWords(word, n)}`);
   if (urgent > 0) said.unshift(`${number(urgent)} ${urgent === 1 ? 'needs' : 'need'} attention`);
   const well = rows.filter((r) => r.condition.shape === 'done').length;

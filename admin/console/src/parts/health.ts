@@ -15,16 +15,8 @@ const looks: Record<string, [Shape, number]> = {
   healthy: ['done', 0], 'catching-up': ['running', 0], removed: ['pending', -1], paused: ['skipped', 1], disabled: ['skipped', 1], unknown: ['pending', 1], rebuilding: ['running', 2],
 };
 
-/** The verdict for a person. It passes over postponed events, which only scripts take for retrying ones. */
-export function shownHealth(h: Health | undefined): Health | undefined {
-  if (!h?.conditions?.[0]?.planned) return h;
-  const conditions = h.conditions.slice(1);
-  return { ...h, conditions, state: conditions[0]?.state ?? 'healthy', level: conditions[0]?.level ?? 'ok' };
-}
-
 /** How the server's verdict on a subscription looks. No page has a rule of its own. */
-export function lookOf(health: Health | undefined): Look {
-  const h = shownHealth(health);
+export function lookOf(h: Health | undefined): Look {
   const state = h?.state ?? 'unknown';
   const word = state.replace('-', ' ');
   if (h?.level === 'attention') return { shape: 'dead', word, rank: state === 'failing' ? 3 : 4 };

@@ -14,7 +14,7 @@ func Health(h *client.SubscriptionHealth) DualText {
 	if h == nil {
 		return DualText{}
 	}
-	state, level := ShownHealth(h)
+	state, level := h.State, h.Level
 	cell := DualText{Terminal: strings.ReplaceAll(state, "-", " "), Piped: h.State}
 	if state == subhealth.Blocked {
 		cell.Terminal = "waiting for retry"
@@ -29,18 +29,6 @@ func Health(h *client.SubscriptionHealth) DualText {
 	return cell
 }
 
-// ShownHealth returns the state and level for a person. It passes over postponed events, which only scripts take for
-// retrying ones.
-func ShownHealth(h *client.SubscriptionHealth) (state, level string) {
-	if h.Conditions == nil || len(*h.Conditions) == 0 || !(*h.Conditions)[0].Planned {
-		return h.State, h.Level
-	}
-	if others := (*h.Conditions)[1:]; len(others) > 0 {
-		return others[0].State, others[0].Level
-	}
-	return subhealth.Healthy, subhealth.OK
-}
-
 // quietStates are no reason to worry, although their level is not ok.
 var quietStates = []string{subhealth.CatchingUp, subhealth.Disabled, subhealth.Paused, subhealth.Rebuilding, subhealth.Removed, subhealth.Unknown}
 
@@ -50,7 +38,7 @@ func HealthWithAge(h *client.SubscriptionHealth) DualText {
 	if h == nil || h.OldestAt.IsZero() {
 		return cell
 	}
-	if _, level := ShownHealth(h); level != subhealth.OK {
+	if h.Level != subhealth.OK {
 		cell.Terminal += ", oldest " + Age(h.OldestAt)
 	}
 	return cell

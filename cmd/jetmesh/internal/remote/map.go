@@ -97,7 +97,7 @@ func troublesOfServices(types []client.MapType) map[string][]string {
 // troublesOf says why a handler's subscription takes no events, or takes them late. It leaves out failures, which have a column.
 func troublesOf(h *client.MapHandler) (words []string) {
 	if h.Health != nil {
-		state, _ := operate.ShownHealth(h.Health)
+		state := h.Health.State
 		if !slices.Contains([]string{subhealth.Healthy, subhealth.Failing, subhealth.Retrying}, state) {
 			words = append(words, strings.ReplaceAll(state, "-", " "))
 		}

@@ -130,8 +130,8 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 
 // causeInStates words a cause with the states that lists show.
 func causeInStates(c *client.Cause) string {
-	if c.PlannedText != "" || c.ErrorCode == "events_postponed" {
-		return cmp.Or(c.PlannedText, c.Text) + " The oldest has waited " + elapsed(c.Since) + "."
+	if c.ErrorCode == "events_postponed" {
+		return c.Text + " The oldest has waited " + elapsed(c.Since) + "."
 	}
 	return cmp.Or(c.DisplayText, c.Text)
 }

@@ -175,7 +175,7 @@ func (f findings) troubleOfOwner(step *client.TraceNode) (verdict, bool) {
 	if owner == nil || owner.Health == nil {
 		return verdict{}, false
 	}
-	state, _ := operate.ShownHealth(owner.Health)
+	state := owner.Health.State
 	othersFlood := owner.FairBy != "" && state == subhealth.Behind // says nothing about this event's tenant
 	if othersFlood || slices.Contains([]string{subhealth.Healthy, subhealth.CatchingUp, subhealth.Removed, subhealth.Failing, subhealth.Retrying, subhealth.Unknown}, state) {
 		return verdict{}, false

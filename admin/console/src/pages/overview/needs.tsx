@@ -25,13 +25,8 @@ type Subscription = Schemas['Subscription'];
 /** A cause, with the name that people know its subscription by. Of causes that share a remedy, only the first has it. */
 export type Need = Cause & { who: string };
 
-/** Postponed events of a program without Defaults count as failing, but only for scripts. */
-function shownCause(c: Cause): Cause {
-  return c.plannedText ? { ...c, code: 'events-waiting', errorCode: 'events_postponed', text: c.plannedText } : c;
-}
-
 export function needsOf(causes: readonly Cause[], endpoints: ReadonlyMap<string, Endpoint>): Need[] {
-  return causes.map(shownCause).map((c, i) => {
+  return causes.map((c, i) => {
     const endpoint = c.endpointId || endpointOf(c.subscription) ? endpoints.get(c.subscription ?? '') : undefined;
     const who = endpoint?.name ?? (endpointOf(c.subscription) && 'a webhook endpoint') ?? (c.code === 'events-failing' ? (c.subscription ?? c.consumer) : (c.consumer ?? c.subscription)) ?? '';
     const said = causes.findIndex((first) => first.remedy === c.remedy) < i;

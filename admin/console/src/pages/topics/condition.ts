@@ -1,6 +1,6 @@
 import type { Schemas } from '../../api/client';
 import { type Counts, countsOf, noCounts } from '../../parts/counts';
-import { type Look, lookOf, shownHealth, withPause } from '../../parts/health';
+import { type Look, lookOf, withPause } from '../../parts/health';
 import { topicsConsumer } from '../webhooks/endpoints';
 
 export type Topic = Schemas['Topic'];
@@ -19,7 +19,7 @@ export function conditionOf(s: Subscriber): Condition {
   let why = whyStopped[s.stopped ?? ''];
   if (s.awaitsEmptying) why = 'Empty its read model, then resume it.';
   if (s.health?.state === 'no-owner') why = 'No service has started this subscriber. Its events wait until one does.';
-  const worst = shownHealth(s.health)?.conditions?.[0];
+  const worst = s.health?.conditions?.[0];
   if (s.consumer === topicsConsumer && worst) why ??= `It ${worst.evidence}.`;
   return { ...withPause(lookOf(s.health), s.health), why };
 }
