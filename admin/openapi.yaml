@@ -4182,7 +4182,6 @@ components:
       required: [instances, maxAttempts, concurrency]
       properties:
         instances: {type: array, description: 'the processes, the oldest first', items: {type: string}}
-        defaults: {type: string, description: the release whose defaults the program has chosen; absent if it names none}
         timeoutSeconds: {type: number, format: double}
         retryForSeconds: {type: number, format: double, description: 'absent without RetryFor'}
         maxAttempts: {type: integer}
@@ -4220,7 +4219,6 @@ components:
         remedy: {type: string}
         since: {type: string, format: date-time}
         cause: {type: string, description: 'tells apart the conditions of one state: long-runs or timeouts of stalled, no-handler or overtime of retrying and blocked. More may be added'}
-        planned: {type: boolean, description: 'of retrying and blocked: the events are only postponed, which is no failure. A program with Defaults has no such condition'}
     HealthCounts:
       type: object
       description: subscriptions by the level of their health
@@ -4228,7 +4226,6 @@ components:
       properties:
         ok: {type: integer}
         notice: {type: integer}
-        planned: {type: integer, description: 'of notice: their only condition is planned; absent if 0'}
         attention: {type: integer}
     SubscriptionList:
       type: object
@@ -4737,7 +4734,6 @@ components:
             type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
             events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
             events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed.
-            If its program has no Defaults, that cause is events-failing with a plannedText instead.
             events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names.
             events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health.
             events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name).
@@ -4745,7 +4741,6 @@ components:
             subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service.
             relay-silent and outbox-unanswered occur only with outbox=*.
         text: {type: string, description: in a sentence}
-        plannedText: {type: string, description: 'of events-failing: present if the events are only postponed, and says so. Show it to people in place of text'}
         displayText: {type: string, description: 'text, with the states that lists show; absent if it is the same'}
         remedy: {type: string, description: 'what to do, in a sentence or two'}
         needsPerson: {type: boolean, description: 'false: it is retried, or ends by itself'}
@@ -5043,7 +5038,7 @@ components:
         url: {type: string, minLength: 1, maxLength: 2048, description: 'http or https; shown without its path'}
         secret: {type: string, minLength: 8, maxLength: 256, writeOnly: true, description: 'by which requests are signed; required to create an endpoint unless signingEnabled is false, and kept by an update without one. It is never shown. With whsec_ and base64 of 24 to 64 random bytes it is good for every scheme'}
         consumers: {type: array, maxItems: 20, description: 'whose events it is sent (default: webhook); they cannot be changed', items: {type: string, minLength: 1, maxLength: 64}}
-        owner: {type: string, minLength: 1, maxLength: 64, description: 'makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (maxRetries defaults to 10). It cannot be changed'}
+        owner: {type: string, minLength: 1, maxLength: 64, description: 'makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (for 23 hours, unless maxRetries is set). It cannot be changed'}
         eventTypes: {type: array, maxItems: 100, description: 'order.created, or order.* for all that begin so (default: all)', items: {type: string, minLength: 1, maxLength: 128}}
         signingEnabled: {type: boolean, default: true, x-go-type-skip-optional-pointer: false}
         signatureScheme: {type: string, enum: [sha256, standard, both], description: 'standard is that of Standard Webhooks (default: both for a new endpoint with a whsec_ secret, else sha256)'}

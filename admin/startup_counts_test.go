@@ -3,37 +3,57 @@
 package admin_test
 
 import (
-	"net/http"
 	"testing"
-	"time"
 
-	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
-func TestEndpointsHaveNoCountsUntilTheServerHasReadThem(t *testing.T) {
-	incident(t, func(t *testing.T, o *onCall) {
-		m := o.NewMesh()
-		e := endpoints.Endpoint{Name: "acme", Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: "https://acme.example/hook", Signing: new(false)}}
-		if _, err := endpoints.NewRegistry(m).Create(t.Context(), e, "ann"); err != nil {
-			t.Fatal(err)
-		}
-		a, err := admin.New(admin.Config{DB: o.Pool, Mesh: m, Logger: o.Log, Hosts: []string{"example.com"},
-			Login: func(*http.Request) (*admin.User, error) {
-				return &admin.User{Name: "ann", Permissions: []string{"*"}}, nil
-			}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		o.api = a.Handler("")
-		if got := look[client.WebhookEndpointList](o, "/webhook-endpoints").Items[0]; got.Counts != nil || got.Health != nil {
-			t.Errorf("a server that has read nothing claims %+v and %+v", got.Counts, got.Health)
-		}
-		time.AfterFunc(time.Second, func() { o.Run("second admin", a.Run) })
-		if got := look[client.WebhookEndpointList](o, "/webhook-endpoints").Items[0]; got.Counts == nil || got.Health == nil {
-			t.Errorf("the list has not waited for the first reading: %+v", got)
-		}
+func TestServerThatHasJustStartedCallsNoEndpointEmpty(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m := env.NewMesh()
+	registry := endpoints.NewRegistry(m)
+	e, err := registry.Create(t.Context(), endpoints.Endpoint{
+		Name: "acme", Owner: true, Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: "https://acme.example/hook", Signing: new(false)},
+	}, "ann")
+	if err == nil {
+		err = registry.Place(t.Context(), &e)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	env.Write(meshtest.Event("orders"))
+	meshtest.Await(t, "the event to wait", func() bool {
+		state, err := m.Subscription(t.Context(), endpoints.SubscriptionOf(e.ID))
+		return err == nil && state.Durable != nil && state.Durable.Pending == 1
 	})
+	stopRelay()
+
+	// The lock delays the server's first reading.
+	tx, err := env.Pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tx.Rollback(t.Context())
+	if _, err := tx.Exec(t.Context(), `lock table mesh.outbox`); err != nil {
+		t.Fatal(err)
+	}
+	s := serve(t, env)
+	isCounted := func() bool {
+		counts := as[client.WebhookEndpointList](s, s.token, "GET", "/webhook-endpoints", "", 200).Items[0].Counts
+		if counts != nil && counts.Waiting != 1 {
+			t.Fatalf("the endpoint has the counts %+v, want one waiting event", counts)
+		}
+		return counts != nil
+	}
+	isCounted()
+	if err := tx.Rollback(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the counts", isCounted)
 }

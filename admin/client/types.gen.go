@@ -1225,7 +1225,7 @@ type CancelledRun struct {
 
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. If its program has no Defaults, that cause is events-failing with a plannedText instead. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -1271,9 +1271,6 @@ type Cause struct {
 	// Outbox with outbox=*: the name of its outbox; absent if it concerns the whole mesh
 	Outbox string `json:"outbox,omitempty,omitzero"`
 
-	// PlannedText of events-failing: present if the events are only postponed, and says so. Show it to people in place of text
-	PlannedText string `json:"plannedText,omitempty,omitzero"`
-
 	// Remedy what to do, in a sentence or two
 	Remedy string `json:"remedy,omitempty,omitzero"`
 
@@ -1303,7 +1300,7 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. If its program has no Defaults, that cause is events-failing with a plannedText instead. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.
@@ -2748,13 +2745,10 @@ type HealthCondition struct {
 	Evidence string `json:"evidence"`
 
 	// Level notice or attention
-	Level string `json:"level"`
-
-	// Planned of retrying and blocked: the events are only postponed, which is no failure. A program with Defaults has no such condition
-	Planned bool      `json:"planned,omitempty,omitzero"`
-	Remedy  string    `json:"remedy,omitempty,omitzero"`
-	Since   time.Time `json:"since,omitempty,omitzero"`
-	State   string    `json:"state"`
+	Level  string    `json:"level"`
+	Remedy string    `json:"remedy,omitempty,omitzero"`
+	Since  time.Time `json:"since,omitempty,omitzero"`
+	State  string    `json:"state"`
 }
 
 // HealthCounts subscriptions by the level of their health
@@ -2762,9 +2756,6 @@ type HealthCounts struct {
 	Attention int `json:"attention"`
 	Notice    int `json:"notice"`
 	Ok        int `json:"ok"`
-
-	// Planned of notice: their only condition is planned; absent if 0
-	Planned int `json:"planned,omitempty,omitzero"`
 }
 
 // HungHandlers Handlers of one process that have ignored their timeout and still run
@@ -4001,9 +3992,6 @@ type SubscriptionSettings struct {
 	// Concurrency of each process
 	Concurrency int `json:"concurrency"`
 
-	// Defaults the release whose defaults the program has chosen; absent if it names none
-	Defaults string `json:"defaults,omitempty,omitzero"`
-
 	// Instances the processes, the oldest first
 	Instances []string `json:"instances"`
 
@@ -4659,7 +4647,7 @@ type WebhookEndpointInput struct {
 	// Ordered the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed
 	Ordered bool `json:"ordered,omitempty,omitzero"`
 
-	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (maxRetries defaults to 10). It cannot be changed
+	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (for 23 hours, unless maxRetries is set). It cannot be changed
 	Owner string `json:"owner,omitempty,omitzero"`
 
 	// RatePerSecond of each process (default: no bound)
