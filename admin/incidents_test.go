@@ -430,7 +430,7 @@ func TestPostponedEventIsNotCalledStalled(t *testing.T) {
 	})
 }
 
-func TestOneNameOnTwoDatabasesIsNamedByBothProcessesAndTheOverview(t *testing.T) {
+func TestOneNameOnTwoDatabasesIsNamedByTheWaitingProcessAndTheOverview(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		var logs []*logtest.Log
@@ -446,13 +446,11 @@ func TestOneNameOnTwoDatabasesIsNamedByBothProcessesAndTheOverview(t *testing.T)
 		o.write("welcome", 20)
 		time.Sleep(70 * time.Second)
 		names := []string{o.Pool.Config().ConnConfig.Database + ".mesh", other.Config().ConnConfig.Database + ".mesh"}
-		o.expectFirst(append(names, "a name of its own")...)
+		o.expectFirst(append(names, "name of its own", "jetmesh subs move welcome welcome")...)
 		o.expectHealth("welcome", "divided attention")
 		o.expectFinding("warning", "subscription.programs", names...)
-		for _, log := range logs {
-			if !log.Has(append(names, "runs on several databases")...) {
-				t.Errorf("a process has logged:\n%s", log)
-			}
+		if logs[0].Has("another database") || !logs[1].Has(append(names, "bound to another database")...) {
+			t.Errorf("the processes have logged:\n%s\n%s", logs[0], logs[1])
 		}
 		stop() // as at the end of a move
 		o.awaitCalm()

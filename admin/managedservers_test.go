@@ -155,7 +155,7 @@ func TestReplicasAreNotDividedByAnAdoption(t *testing.T) {
 			}
 		}
 		for _, log := range logs {
-			if log.Has("several databases") {
+			if log.Has("several databases") || log.Has("another database") {
 				t.Errorf("a process has logged:\n%s", log)
 			}
 		}

@@ -63,6 +63,11 @@ type Subscription struct {
 	// Ordered, every process follows the durable, and an existing durable must be changed first, with
 	// [Mesh.SetSubscription] or jetmesh subs set --hold-on-failure.
 	HoldOnFailure bool
+	// AnyDatabase lets processes on different databases share the events, for databases that are interchangeable. Each has
+	// its own inbox, so a redelivered event may take effect in two. Default false: a subscription with transactional
+	// handlers is bound to the first database that runs it, and a process on another one takes none of its events until
+	// jetmesh subs move. A restore, a failover or a dump that replaces the database keeps the binding.
+	AnyDatabase bool
 	// FairBy names a header, such as "tenant". While events wait, the header's values are served in turn, so that one
 	// tenant's flood or hanging calls do not delay the others. Events without the header count as one tenant. Default "":
 	// the oldest event goes first. A tap cannot have it. A deploy may change it, and relays follow within a minute.

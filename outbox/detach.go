@@ -59,6 +59,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		run(`delete from {{schema}}.flow_kept`)
 		run(`delete from {{schema}}.admin_backup`)
 		run(`delete from {{schema}}.mark`)
+		run(`update {{schema}}.binding set id = gen_random_uuid(), document = '{}'`) // without a row, its notes would admit the clone
 		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null,
 			unowned_from = '{}'`)
 		run(`update {{schema}}.meta set original_sources = '{}'`) // the previous update made a trigger fill this column

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
@@ -24,7 +25,7 @@ import (
 type MoveOptions struct {
 	Inbox    Database   // database of the former owner's [Handle] handlers
 	ToInbox  Database   // database of the new owner's transactional handlers; default Inbox
-	NoInbox  bool       // set it if the handlers are not transactional, and so have no inbox
+	NoInbox  bool       // set it if the handlers are not transactional, and so have no inbox; or if From is To, and Inbox is gone
 	Outboxes []Database // other outboxes that write events for either subscription
 }
 
@@ -39,13 +40,21 @@ type Moved struct {
 // settled, in stream order and with their failure records. Running processes continue with their subscription's new
 // consumers, whatever their code declares. The notes under the former name stay until their retention ends.
 //
+// A subscription with transactional handlers is bound to its database; see [mesh.Subscription].AnyDatabase. If From and To
+// are equal, Move binds it to ToInbox, which must be set. Its processes there then take the events, and all others wait.
+//
 // Move needs the admin role. It checks databases and privileges before it pauses anything. After an error, either
 // nothing has changed, or the error says to run the same move again.
 func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Moved, error) {
+	keepsName := mv.From == mv.To && opts.ToInbox != Database{}
 	opts.Inbox = opts.Inbox.or(o.database())
 	opts.ToInbox = opts.ToInbox.or(opts.Inbox)
 	mv.Wait = cmp.Or(mv.Wait, 2*time.Minute)
 	s := &moveStore{MoveOptions: opts, op: o, move: mv, sources: map[string]Database{}, current: map[string]bool{}}
+	if keepsName {
+		done, err := meshaccess.Engine(o.Mesh).Registry.MoveDatabase(ctx, mv, s.prepareChoice, s.choose)
+		return Moved{done, s.notes}, err
+	}
 	done, err := meshaccess.Engine(o.Mesh).Registry.MoveConsumers(ctx, mv, s)
 	return Moved{done, s.notes}, err
 }
@@ -58,6 +67,7 @@ type moveStore struct {
 	current map[string]bool     // sources whose relay has applied all outcomes of the paused handlers
 	since   time.Time           // Prepare has copied the inbox rows older than this time
 	notes   int64
+	target  *binding.Database // ToInbox, unless that is Inbox under a new name
 }
 
 func refuseMove(format string, args ...any) error {
@@ -108,12 +118,15 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	if err := s.refuseLeavingFlows(ctx, consumers); err != nil {
 		return err
 	}
-	// Allow a margin: an inbox row carries its transaction's start time, which is earlier than awaitHandlers can see
-	// the transaction.
-	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
-	var noted bool
-	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(look), from.Subscription).Scan(&s.since, &noted); err != nil {
-		return fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
+	if s.ToInbox != s.Inbox {
+		var err error
+		if s.target, err = s.identify(ctx, s.ToInbox, s.move.To); err != nil {
+			return err
+		}
+	}
+	noted, err := s.beginCopy(ctx)
+	if err != nil {
+		return err
 	}
 	if !noted && from.Answered > 0 && !s.isMarkedBy(ctx, from.Subscription) {
 		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by %s if its handlers are not transactional",
@@ -122,10 +135,21 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	return s.copyNotes(ctx, consumers, time.Time{})
 }
 
+// beginCopy sets s.since, and reports whether the inbox has notes of the former subscription.
+func (s *moveStore) beginCopy(ctx context.Context) (noted bool, err error) {
+	// Allow a margin: an inbox row carries its transaction's start time, which is earlier than awaitHandlers can see
+	// the transaction.
+	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
+	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(look), s.move.From).Scan(&s.since, &noted); err != nil {
+		return false, fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
+	}
+	return noted, nil
+}
+
 // isMarkedBy reports whether the database's mark shows that the subscription runs there. The mark outlasts the notes of an
 // idle subscriber. A mark that cannot be read proves nothing.
 func (s *moveStore) isMarkedBy(ctx context.Context, subscription string) bool {
-	store := marks.In(meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket, s.op.Mesh.Now)
+	store := marks.In(s.bucket(), s.op.Mesh.Now)
 	keeper := marks.Keeper{Store: store, DB: markedDatabase(s.Inbox)}
 	isHome, _ := keeper.IsHomeOf(ctx, subscription)
 	return isHome
@@ -208,7 +232,10 @@ func (s *moveStore) Stopped(ctx context.Context, consumers []string) error {
 	if s.NoInbox {
 		return nil
 	}
-	return s.copyNotes(ctx, consumers, s.since)
+	if err := s.copyNotes(ctx, consumers, s.since); err != nil {
+		return err
+	}
+	return s.bindNewOwner(ctx)
 }
 
 func (s *moveStore) copyNotes(ctx context.Context, consumers []string, since time.Time) error {

@@ -75,6 +75,7 @@ var packages = []string{
 	"internal/engine/bus",
 	"internal/engine/topology",
 	"internal/engine/ledger",
+	"internal/engine/binding",
 	"internal/engine/registry",
 	"internal/engine/deadletter",
 	"internal/engine/view",

@@ -34,7 +34,7 @@ type Ended struct {
 }
 
 // A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription
-// exists; with some of them it is a split.
+// exists; with some of them it is a split. If From and To are equal, the subscription moves to another database.
 type Move struct {
 	From, To  string        // subscription names
 	Consumers []string      // default: all consumers of From

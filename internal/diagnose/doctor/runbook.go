@@ -182,7 +182,7 @@ var descriptions = []struct {
 		{"subscription.restored", "docs/operating/runbook.md#a-database-was-restored",
 			"A subscriber's database went back in time, and has lost the effects of handled events. Or it has changed servers, and may have lost some."},
 		{"subscription.programs", "",
-			"Different services, or different databases, use one subscriber name, so each gets only some of the events. Give each service its own name."},
+			"Different services, or different databases, use one subscriber name. Each gets only some of the events, or a further database gets none. Give each service its own name, or choose a database with `jetmesh subs move`."},
 		{"subscription.settings", "",
 			"The processes of a subscriber have differed in `MaxAttempts` for 30 min. Deploy the same value everywhere."},
 		{"subscription.change", "",

@@ -10,7 +10,6 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/quantity"
@@ -124,9 +123,6 @@ func (e *examination) subscriptionFindings(s *mesh.SubscriptionState, h subhealt
 
 func conditionFinding(check, subject string, c subhealth.Condition) Finding {
 	f := Finding{Check: check, Subject: subject, Level: Warning, Found: c.Evidence, Advice: c.Remedy, Facts: c.Facts}
-	if c.State == subhealth.Divided {
-		f = f.advises(advice.SeveralDatabases)
-	}
 	if c.Outage || c.State == subhealth.Restored {
 		f.Level = Error
 	}

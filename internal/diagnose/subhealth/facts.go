@@ -44,6 +44,7 @@ type Facts struct {
 	postponed      map[string]roster.Postponed // of ordered subscriptions
 	crashes        map[string][]time.Time      // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
+	waits          map[string][]processWait        // for the database that the subscription is bound to
 	stuck          map[string][]topicwatch.Problem // by consumer
 	webhooksPull   bool                            // a process pulls for some endpoint or router
 	webhooksListed bool                            // the roster has a process of the role webhook
@@ -84,6 +85,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.missing = roster.MissingHandlers(processes, f.Now)
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
+	f.waits = waitsOf(processes, f.Now)
 	f.services = servicesOf(processes, f.Now)
 	for i := range processes {
 		p := &processes[i]

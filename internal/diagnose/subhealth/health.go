@@ -50,7 +50,7 @@ const (
 	Rebuilding     = "rebuilding"      // a rebuild has not ended the earlier run yet, fails, or waits for an operator
 	Stopped        = "stopped"         // an outbox cannot copy its published events
 	Altered        = "altered"         // another program has changed its durable's filter
-	Divided        = "divided"         // its processes handle one event type in different databases
+	Divided        = "divided"         // its processes use different databases: some wait, or all share its events
 	Restored       = "restored"        // its database has lost the effects of other outboxes' events
 	Paused         = "paused"          // by an operator, or by its endpoint's Retry-After
 	NoProcess      = "no-process"      // no process runs it

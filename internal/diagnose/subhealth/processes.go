@@ -3,12 +3,10 @@ package subhealth
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/saga/command"
@@ -38,6 +36,10 @@ func (s *subject) process() {
 	})
 	if s.hasNoProcess() {
 		c := s.noProcess()
+		if waits := s.waits[s.sub.Name]; len(waits) > 0 {
+			c.Service = ""
+			c.Remedy = "start a process on the database " + s.ErrorText(waits[0].BoundTo) + "; or, for process " + waits[0].instance + ", " + waits[0].Remedy()
+		}
 		if failing >= 0 {
 			c.Remedy = "process " + s.Errors[failing].Instance + " keeps failing; " + s.Errors[failing].Remedy
 		}
@@ -73,16 +75,6 @@ func (s *subject) noProcess() Condition {
 		c.Remedy = fmt.Sprintf("start the service %s; only if that is gone for good, run `jetmesh subs rm %s`", service, s.sub.Name)
 	}
 	return c
-}
-
-func (s *subject) division() {
-	if division, found := s.divisions[s.sub.Name]; found && !advice.SeveralDatabases.Ignored() {
-		s.add(Condition{
-			State: Divided, Level: Attention, Since: division.Since, Facts: map[string]any{"databases": division.Databases},
-			Evidence: "runs on several databases, and each gets only some of its events: " + s.ErrorText(strings.Join(division.Databases, ", ")),
-			Remedy:   "give each service a name of its own; if one service is moving its database, finish the deploy",
-		})
-	}
 }
 
 // crashLoop needs three processes that started one after another. Replicas that are killed together are no loop.

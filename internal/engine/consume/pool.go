@@ -50,8 +50,9 @@ type Pool struct {
 
 	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
 
-	keepers *markkeeper.Keepers // nil until Run
-	rewinds rewindCache
+	keepers  *markkeeper.Keepers         // nil until Run
+	bindings map[string]*databaseBinding // by subscription name
+	rewinds  rewindCache
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
@@ -93,6 +94,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 		marked = nil
 	}
 	pool.makeMarkKeepers(marked)
+	pool.makeBindings(marked)
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {

@@ -39,7 +39,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(), ReadModels: slices.Sorted(maps.Keys(s.ReadModels)),
 			LimitConcurrency: s.Limit.Concurrency, LimitRate: s.Limit.Rate, LimitPer: s.Limit.Per,
 			Timeout: s.Timeout, RetryFor: s.RetryFor, SharedConnections: s.sharedConnections,
-			PullsPastSlowTenants: s.FairBy != "" && s.Batches == nil,
+			PullsPastSlowTenants: s.FairBy != "" && s.Batches == nil, AnyDatabase: s.AnyDatabase,
 		})
 	}
 	p.PartOf = pool.bus.PartOf
@@ -73,7 +73,6 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			every = roster.HungReportInterval
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) || len(busy) != len(p.Busy) {
-			divisions.identify(ctx, &p, subs)
 			p.Subscriptions = pool.describeWork(p.Subscriptions)
 			p.SeenAt = pool.bus.Now().UTC()
 			p.Hung = hung
@@ -90,10 +89,10 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			err := errNoRoomForProcess
 			mayRegister = mayRegister || !pool.registry.Checkpoints.HalfFull(ctx)
 			if mayRegister {
-				err = pool.registry.Checkpoints.Set(ctx, key, p)
+				err = pool.registry.Checkpoints.Set(ctx, key, withoutWaiting(p))
 			}
-			if err == nil && divisions.check(ctx, &p) {
-				written = time.Time{}
+			if err == nil {
+				divisions.check(ctx, withoutWaiting(p))
 			}
 			if bus.Unreachable(err) {
 				written = time.Time{} // retry soon: a recall waits only for the listed processes
@@ -104,7 +103,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		} else if mayRegister && runsAreDue(&p, runs, pool.bus.Now()) {
 			p.SeenAt = pool.bus.Now().UTC()
 			p.Running = runs
-			if err := pool.registry.Checkpoints.Set(ctx, key, p); err != nil && ctx.Err() == nil {
+			if err := pool.registry.Checkpoints.Set(ctx, key, withoutWaiting(p)); err != nil && ctx.Err() == nil {
 				pool.bus.Log.Debug().Err(err).Msg("cannot report the running handlers")
 			}
 		}
@@ -116,7 +115,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			stopping = nil
 			written = time.Time{}
 		case <-deployed.C:
-			pool.warnOfClashes(ctx, p)
+			pool.warnOfClashes(ctx, withoutWaiting(p))
 			deployed.Reset(24 * time.Hour)
 		case <-ctx.Done():
 			if mayRegister && pool.bus.Conn.IsConnected() {

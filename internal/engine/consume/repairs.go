@@ -122,13 +122,17 @@ func (d *delivery) isRefill() bool {
 
 // ComparesMark implements [sibling.Recall].
 func (w *connectionWait) ComparesMark() bool {
-	return w.d.r.pool.keepers.CanWait(w.d.r.sub.Name)
+	r := w.d.r
+	return r.pool.keepers.CanWait(r.sub.Name) || !r.pool.bindings[r.sub.Name].admitted()
 }
 
 // AwaitsRepair implements [sibling.Recall]. The repairs may have changed while the event waited for its connection. They
 // are asked last, because a doubt ends only once they are known.
 func (w *connectionWait) AwaitsRepair(ctx context.Context, s sibling.Session) bool {
 	d := w.d
+	if d.r.pool.bindings[d.r.sub.Name].holdsBack() {
+		return true
+	}
 	return d.r.pool.keepers.Doubts(ctx, d.r.sub.database(&d.event), s) || d.repairStep() != runNow
 }
 

@@ -198,6 +198,7 @@ func (r *runner) run(ctx context.Context) {
 func (r *runner) consume(ctx, handlers, tenure context.Context) error {
 	if r.consumer == nil {
 		r.startRound()
+		r.pool.bindings[r.sub.Name].checkSoon() // NATS may have lost the binding too
 		if err := r.bind(ctx); err != nil {
 			return err
 		}

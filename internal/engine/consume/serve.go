@@ -26,13 +26,17 @@ const stoppedPollInterval = time.Minute
 
 // serve runs a subscription until ctx ends, and replaces the runner whenever an operator changes the subscription. It
 // returns an error only if the subscription cannot start in the first place. It calls ready each time the subscription
-// starts, or turns out to have no consumers left.
+// starts, or turns out to have no consumers left or to be bound to another database.
 func (pool *Pool) serve(ctx context.Context, slot int, r *runner, ready func()) error {
 	declared := r.sub
 	var storing sync.WaitGroup
 	defer storing.Wait() // after a successful start, serve returns only when ctx has ended
-	for started := false; ; {
-		err := pool.retryUnreachable(ctx, "start subscription "+declared.Name, func() error { return r.bind(ctx) })
+	waits := pool.bindings[declared.Name].mustWait(ctx, declared)
+	for started := false; ; waits = false {
+		err := errRunnerOutdated
+		if !waits {
+			err = pool.retryUnreachable(ctx, "start subscription "+declared.Name, func() error { return r.bind(ctx) })
+		}
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -88,6 +92,9 @@ func (r *runner) runUntilOutdated(ctx context.Context) {
 	running, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() { defer stop(); r.awaitOutdated(running) })
+	if bound := r.pool.bindings[r.sub.Name]; bound != nil {
+		watch.Go(func() { bound.watch(running, r) })
+	}
 	r.run(running)
 	stop()
 	watch.Wait()
@@ -119,17 +126,20 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 	}
 }
 
-// awaitRunnable waits until the subscription can run: no operator's command is in progress, no repair is due, and it has a consumer. It
-// returns a copy of declared with the settings from the server, or nil if ctx ends. It calls moved if all the
-// subscription's consumers were moved to another subscription.
-func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, moved func()) *Subscription {
+// awaitRunnable waits until the subscription can run: no operator's command is in progress, no repair is due, it has a
+// consumer, and it is not bound to another database. It returns a copy of declared with the settings from the server, or nil
+// if ctx ends. It calls idle if the consumers or the database keep it from running, which must not delay the process's start.
+func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, idle func()) *Subscription {
 	log := pool.bus.Log.With().Str("subscription", declared.Name).Logger()
-	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, declared.Name, stoppedPollInterval) {
+	bound := pool.bindings[declared.Name]
+	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, declared.Name, bound.pollInterval()) {
 		var sub *Subscription
 		if !pool.retryUntilDone(ctx, "look up subscription "+declared.Name, func() (err error) { sub, err = pool.serverSettings(ctx, declared); return err }) {
 			return nil
 		}
-		pool.keepers.NoteConsumers(sub.Name, sub.Consumers())
+		if bound.admitted() {
+			pool.keepers.NoteConsumers(sub.Name, sub.Consumers())
+		}
 		pool.noteCanWait(sub)
 		again := seen == sub.assigned.ID
 		seen = sub.assigned.ID
@@ -138,6 +148,8 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, mov
 			log.Warn().Str("command", command).Msg("the subscription waits for an operator's command: if that was interrupted, run it again")
 		case command != "":
 			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
+		case len(sub.Consumers()) > 0 && bound.mustWait(ctx, sub):
+			idle()
 		case len(sub.Consumers()) > 0 && pool.keepers.Repairs().Stops(sub.Name):
 			log.Warn().Msg("the subscription waits, because its database went back in time: run `jetmesh recover`")
 		case len(sub.Consumers()) > 0:
@@ -156,7 +168,7 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, mov
 			}
 			return sub
 		case !again:
-			moved()
+			idle()
 			log.Warn().Strs("consumers", sub.assigned.Lost).Msg("the subscription's consumers were moved to another one: remove it from this service")
 		}
 	}

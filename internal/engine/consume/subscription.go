@@ -30,6 +30,7 @@ type Subscription struct {
 
 	SetsConcurrency bool // Concurrency is not a default
 	HoldOnFailure   bool
+	AnyDatabase     bool
 	FairBy          string
 	Batches         *Batches // nil unless a handler takes batches
 

@@ -26,6 +26,20 @@ func (s Store) Losses(ctx context.Context) (all Losses, err error) {
 	return all, err
 }
 
+// HasRun reports whether a subscription has lately run on the database that has a mark and a home.
+func (s Store) HasRun(ctx context.Context, id, home, subscription string) (bool, error) {
+	var m mark
+	if _, _, err := s.bucket.Load(ctx, floors.Mark.Key(id), &m); err != nil || m.Home != home {
+		return false, err
+	}
+	for _, r := range m.Readers {
+		if r.Subscription == subscription && m.At.Sub(r.SeenAt) <= 2*restingInterval {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // Change lets fn change the losses, settles them, and stores them if they differ. fn may be called several times. A change
 // that would leave a repair no room for its reports fails with a [TooLargeError].
 func (s Store) Change(ctx context.Context, fn func(*Losses)) (Losses, error) {

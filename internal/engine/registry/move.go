@@ -63,7 +63,7 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 	case !bounds.ValidName(mv.To, bounds.MaxConsumer):
 		return done, check.Errorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
 	case mv.From == mv.To:
-		return done, check.Errorf("to", "must differ from %s: a new name keeps the former service's processes out", mv.From)
+		return done, check.Errorf("to", "must differ from %s, unless %s names its new database", mv.From, setting.Name("MoveOptions.ToInbox", "--to-inbox-url"))
 	case mv.Wait < 0:
 		return done, check.Errorf("wait", "must be positive, not %s", mv.Wait)
 	}
@@ -98,6 +98,40 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 		}
 		j.Applied = true
 		return reg.Checkpoints.Set(ctx, floors.ChangeJournal, j)
+	})
+	return done, err
+}
+
+// MoveDatabase is the NATS side of a move that keeps the subscription's name. It calls prepare with the consumers while
+// the subscription still runs, and stopped once its processes have stopped.
+func (reg *Registry) MoveDatabase(ctx context.Context, mv meshtype.Move, prepare, stopped func(context.Context, []string) error) (done meshtype.Moved, err error) {
+	switch {
+	case len(mv.Consumers) > 0:
+		return done, check.Errorf("consumers", "need another subscription to go to: give a name other than %s", mv.From)
+	case mv.Wait < 0:
+		return done, check.Errorf("wait", "must be positive, not %s", mv.Wait)
+	}
+	err = reg.runChange(ctx, moveCommand(mv), func(ctx context.Context, j *changeJournal) error {
+		s, err := reg.Subscription(ctx, mv.From)
+		if err != nil {
+			return err
+		}
+		if s.Floor != nil && s.Floor.RenamedTo != "" {
+			return refuseChange("subscription %s is now %s: use that name", s.Name, s.Floor.RenamedTo)
+		}
+		done.Consumers = s.Consumers
+		if err := prepare(ctx, s.Consumers); err != nil {
+			return err
+		}
+		if err := reg.halt(ctx, j, s); err != nil {
+			return err
+		}
+		if s.Durable != nil {
+			if _, err := reg.awaitStopped(ctx, s.Durable, cmp.Or(mv.Wait, defaultStopWait), false); err != nil {
+				return err
+			}
+		}
+		return stopped(ctx, s.Consumers)
 	})
 	return done, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/ledger"
@@ -85,6 +86,9 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		if _, err := reg.assign(ctx, to, func(next *Assignment) { *next = a }); err != nil {
 			return err
 		}
+	}
+	if err := binding.Inherit(ctx, reg.Checkpoints.Bucket, from, to, reg.bus.Now()); err != nil {
+		return err
 	}
 	if err := readers.Rename(ctx, reg.Checkpoints.Bucket, from, to); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
@@ -187,6 +188,9 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		}
 	}
 	if err := reg.Checkpoints.Delete(ctx, floors.Readers.Key(name)); err != nil {
+		return done, err
+	}
+	if err := binding.Release(ctx, reg.Checkpoints.Bucket, name, reg.bus.Now()); err != nil {
 		return done, err
 	}
 	if err := reg.unassign(ctx, name); err != nil {

@@ -94,7 +94,8 @@ type Recall interface {
 	NoteRepeat(keys []string)
 	// ComparesMark reports whether the attempt must call AwaitsRepair.
 	ComparesMark() bool
-	// AwaitsRepair reports whether the handler must not run, because its database may have gone back in time.
+	// AwaitsRepair reports whether the handler must not run, because its database may have gone back in time, or may not be
+	// the one that the subscription is bound to.
 	AwaitsRepair(context.Context, Session) bool
 }
 

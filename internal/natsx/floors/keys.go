@@ -10,6 +10,7 @@ func (k Kind) Key(name string) string { return string(k) + name }
 const (
 	Name       Kind = "name."       // its claim on the name
 	Assignment Kind = "assignment." // operators' changes to it
+	Binding    Kind = "binding."    // the databases that may take its events
 	Retries    Kind = "retries."    // its MaxAttempts, so that operators' tools apply the same limit
 	Limit      Kind = "limit."      // the state through which its processes share its Limit
 	Recall     Kind = "recall."     // the messages that its processes hold

@@ -1,6 +1,8 @@
 package roster
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -12,41 +14,72 @@ const GoneAfter = HeartbeatInterval + 20*time.Second
 
 // An Inbox is the place in which a transactional handler has its effects.
 type Inbox struct {
-	ID       string `json:"id"`       // the schema and the database's identity, when the handler last ran
+	ID       string `json:"id"`       // the schema and the database's identity
 	Database string `json:"database"` // database.schema
-	// Checked is zero for a single connection, and until another process runs the subscription.
-	Checked Check `json:"checked,omitzero"`
+
+	// Only a database that the subscription is bound to has these.
+	Member     string    `json:"member,omitempty"`    // its key in the binding
+	AnsweredAt time.Time `json:"answeredAt,omitzero"` // when it last told the process who it is
 }
 
-// A Check is a database's latest answer to a process that asks who it is.
-type Check struct {
-	ID     string    `json:"id"`               // as in [Inbox]
-	Source string    `json:"source,omitempty"` // the outbox's source id; empty if the user may not read it
-	Since  time.Time `json:"since"`            // the database has given this answer from Since to At
-	At     time.Time `json:"at"`
-}
-
-// differsFrom reports whether two inboxes are in different databases.
-//
-// Servers that were made from one image share an ID, so the source ids count too. But one database changes its source id
-// at a first relay's start, and its ID in a blue/green upgrade. So two answers that differ only in one of these must
-// have been true at the same time.
+// differsFrom reports whether two inboxes are in different databases. An ID changes in a blue/green upgrade, and servers
+// that were made from one image share it.
 func (a Inbox) differsFrom(b Inbox) bool {
-	x, y := a.Checked, b.Checked
-	if x.ID == "" || y.ID == "" {
-		return a.ID != b.ID
+	if a.Member != "" && b.Member != "" {
+		return a.Member != b.Member
 	}
-	otherSource := x.Source != "" && y.Source != "" && x.Source != y.Source
-	if a.ID != b.ID && x.ID != y.ID && otherSource {
-		return true
+	return a.ID != b.ID
+}
+
+// LastAnswer returns when a database has last answered a process that still takes a subscription's events, or zero.
+func LastAnswer(processes []Process, subscription, inboxID string, now time.Time) (last time.Time) {
+	for _, p := range processes {
+		s := p.Subscription(subscription)
+		if s == nil || now.Sub(p.SeenAt) > GoneAfter {
+			continue
+		}
+		for _, inbox := range s.Inboxes {
+			if inbox.ID == inboxID && inbox.AnsweredAt.After(last) {
+				last = inbox.AnsweredAt
+			}
+		}
 	}
-	return (x.ID != y.ID || otherSource) && x.At.After(y.Since) && y.At.After(x.Since)
+	return last
+}
+
+// A Wait says why a process takes no event of a subscription: that is bound to another database.
+type Wait struct {
+	Subscription string    `json:"subscription"`
+	Database     string    `json:"database,omitempty"` // the process's; "" with Error
+	BoundTo      string    `json:"boundTo"`
+	Since        time.Time `json:"since"`
+	MayReplace   bool      `json:"mayReplace,omitempty"` // its database is a copy, and takes over if the original stops
+	Error        string    `json:"error,omitempty"`      // why its database cannot say who it is
+}
+
+// Remedy says what ends the wait.
+func (w *Wait) Remedy() string {
+	switch {
+	case w.Error != "":
+		return "run `jetmesh migrate up` and `jetmesh migrate grants` on that process's database"
+	case w.MayReplace:
+		return "if the copy replaces its original, stop the processes on the original; otherwise give the copy's service a subscriber name of its own"
+	}
+	return fmt.Sprintf("give that service a subscriber name of its own, or move the subscriber to its database with "+
+		"`jetmesh subs move %[1]s %[1]s --inbox-url OLD_URL --to-inbox-url NEW_URL`; if the old database is gone, give --no-inbox in place of --inbox-url", w.Subscription)
 }
 
 // A Division is a subscription that handles one event type in several databases, so each gets only some of the events.
 type Division struct {
 	Databases []string // each as "name (process instance)"
 	Since     time.Time
+	Unwanted  bool // some process does not allow several databases
+}
+
+// ChooseRemedy says what ends a [Division].
+func ChooseRemedy(subscription string) string {
+	return fmt.Sprintf("give each service a subscriber name of its own, and choose the database that keeps this one with "+
+		"`jetmesh subs move %[1]s %[1]s --to-inbox-url URL`; if any database may take any event, set Subscription.AnyDatabase", subscription)
 }
 
 // Divisions returns the divisions by subscription. The processes must have run at the same time, so that a service that has
@@ -82,13 +115,11 @@ func Divisions(processes []Process, now time.Time) map[string]Division {
 			if names[name] == nil {
 				names[name] = map[string]string{}
 			}
-			id := u.ID
-			if slices.ContainsFunc(users, func(other user) bool { return other.ID == u.ID && isRival(other) }) {
-				id = u.Checked.ID + " " + u.Checked.Source
-			}
+			id := cmp.Or(u.Member, u.ID)
 			names[name][id] = max(names[name][id], u.Database+" (process "+u.Instance+")")
 			division := divisions[name]
 			division.Databases = slices.Sorted(maps.Values(names[name]))
+			division.Unwanted = division.Unwanted || !u.Subscription(name).AnyDatabase
 			if u.StartedAt.After(division.Since) {
 				division.Since = u.StartedAt
 			}

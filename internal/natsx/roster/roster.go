@@ -28,6 +28,7 @@ type Process struct {
 	SeenAt        time.Time          `json:"seenAt"`
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
+	Waits         []Wait             `json:"waits,omitempty"` // for the subscriptions that it may not run, which Subscriptions lacks
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 	Busy          []Busy             `json:"working,omitempty"`
@@ -76,8 +77,10 @@ type SubscriptionInfo struct {
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.
 	ReadModels []string `json:"readModels,omitempty"`
-	// Inboxes has the databases of the transactional handlers that have run, by "consumer type".
+	// Inboxes has the databases of the transactional handlers, by "consumer type". An unbound one shows after it has run.
 	Inboxes map[string]Inbox `json:"inboxes,omitempty"`
+	// AnyDatabase says that the program allows several databases.
+	AnyDatabase bool `json:"anyDatabase,omitempty"`
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.

@@ -155,3 +155,32 @@ begin
 end $$;
 
 grant execute on function {{schema}}.note_to_fence(text, text, text, text[], text, text, bigint), {{schema}}.pass_fences(text, text, json) to public;
+
+-- It returns who the database is, and its copy of a subscription's binding. If a document is given, it stores that first.
+-- Only a user who may handle events may call it.
+create function {{schema}}.keep_binding(name text, new_document jsonb) returns json
+language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+    schema_name constant text := btrim('{{schema}}', '"');
+begin
+    if not has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user::text), '{{schema}}.inbox', 'insert') then
+        raise insufficient_privilege using message = 'permission denied for table inbox';
+    end if;
+    perform {{schema}}.check_inbox();
+    if new_document is not null or not exists (select from {{schema}}.binding where subscription = name) then
+        if current_setting('synchronous_commit') = 'off' then
+            perform set_config('synchronous_commit', 'local', true);
+        end if;
+        insert into {{schema}}.binding as b (subscription, document) values (name, new_document)
+        on conflict (subscription) do update set document = coalesce(new_document, b.document);
+    end if;
+    return (
+        select json_build_object('id', b.id, 'stored', b.document, 'home', schema_name || '@' || {{schema}}.home(), 'name', current_database() || '.' || schema_name,
+            'source', (select source_id from {{schema}}.meta where home = {{schema}}.home()),
+            'sources', (select former_sources || source_id from {{schema}}.meta),
+            'mark', (select id from {{schema}}.mark order by counter desc, id limit 1),
+            'hasNotes', b.document is null and exists (select from {{schema}}.inbox i where i.subscription = name))
+        from {{schema}}.binding b where b.subscription = name);
+end $$;
+
+grant execute on function {{schema}}.keep_binding(text, jsonb) to public;

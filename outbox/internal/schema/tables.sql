@@ -155,6 +155,13 @@ create table {{schema}}.mark (
     lost      bigint            -- the highest counter that this database was found to lack
 ) with (fillfactor = 20);
 
+-- Which databases may take a subscription's events. NATS has the original of each document, and gets it back from here.
+create table {{schema}}.binding (
+    subscription text primary key,
+    id           uuid not null default gen_random_uuid(), -- names this database in the document, and so does in a dump of it
+    document     jsonb                                    -- null until a process has first compared it with NATS
+);
+
 -- The outcome of a saga is decided by the first conditional update of this row: in the business transaction (committed), or by
 -- whoever settles it (aborting).
 create table {{schema}}.saga (

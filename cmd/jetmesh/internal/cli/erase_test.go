@@ -37,7 +37,7 @@ import (
 var notReached = map[string]string{"MESH_AUDIT": "reasons in the audit log", "mesh.saga_step": "requests, results and errors of sagas"}
 
 // withoutContent are the stores that the test cannot get a marker into. They are searched like all others.
-var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.chart_mark", "mesh.chart_minute", "mesh.flow_dropped", "mesh.inbox", "mesh.mark", "mesh.meta", "mesh.saga", "mesh.saga_relay",
+var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.binding", "mesh.chart_mark", "mesh.chart_minute", "mesh.flow_dropped", "mesh.inbox", "mesh.mark", "mesh.meta", "mesh.saga", "mesh.saga_relay",
 	"mesh.contract", "mesh.process_error", "mesh.read_model", "mesh.schema_version", "mesh.schema_addition", "MESH_COMMANDS", "MESH_OUTCOMES", "KV_mesh-floors", "KV_mesh-webhooks"}
 
 // TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.

@@ -33,14 +33,18 @@ Run it while the old processes work, then deploy the new code. It pauses FROM an
 running handlers, and moves the position, the failure records and the inbox notes. TO gets every
 event that is not handled or skipped, and no other. After an error, run the same command again.
 
+A subscriber with transactional handlers is bound to one database. To bind it to another, give its
+name twice, and --to-inbox-url. If the former database is gone for good, add --no-inbox.
+
 A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 		Example: `  jetmesh subs move mail mailer                          # rename; a merge if mailer exists
   jetmesh subs move shop billing --subscribers invoices  # split
-  jetmesh subs move mail mailer --to-inbox-url "$MAILER_DATABASE_URL"`,
+  jetmesh subs move mail mailer --to-inbox-url "$MAILER_DATABASE_URL"
+  jetmesh subs move mail mail --to-inbox-url "$NEW_DATABASE_URL"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mv.From = args[0]
 			mv.To = args[1]
-			if opts.NoInbox && inbox+toInbox != "" {
+			if opts.NoInbox && (inbox != "" || toInbox != "" && mv.From != mv.To) {
 				return settings.NewUsageError(errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out"))
 			}
 			if cmd.Flags().Changed("subscribers") && len(mv.Consumers) == 0 {
@@ -64,6 +68,9 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 				})
 				switch consumers := strings.Join(done.Consumers, ", "); {
 				case err != nil:
+				case mv.From == mv.To:
+					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is now bound to the database of --to-inbox-url: %s copied\n"+
+						"its processes there take the events, and those on other databases wait\n", mv.To, quantity.Of(done.Notes, "inbox note"))
 				case done.Already:
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s owns %s already: nothing to do\n", mv.To, consumers)
 				default:
@@ -79,7 +86,7 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 	flags.StringSliceVar(&mv.Consumers, "subscribers", nil, "subscribers to move, comma-separated (default: all)")
 	flags.StringVar(&inbox, "inbox-url", "", "database of FROM's transactional handlers (default: --database-url)")
 	flags.StringVar(&toInbox, "to-inbox-url", "", "database of TO's transactional handlers (default: that of FROM)")
-	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers are not transactional, and have no inbox")
+	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers are not transactional, and have no inbox; or their former database is gone")
 	flags.StringArrayVar(&outboxes, "outbox-url", nil, "another database that writes events for FROM or TO; may be repeated")
 	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
 	settings.CommandLineOnly(cmd, "subscribers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
