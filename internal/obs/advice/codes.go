@@ -27,7 +27,6 @@ const (
 	RetriesDiffer      Code = "retries-differ"
 	ReusedAggregate    Code = "reused-aggregate"
 	SecondCall         Code = "second-call"
-	SeveralDatabases   Code = "several-databases"
 	SeveralOutboxes    Code = "several-outboxes"
 	SeveralServices    Code = "several-services"
 	SingleConnection   Code = "single-connection"

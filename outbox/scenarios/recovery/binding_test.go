@@ -122,7 +122,7 @@ func TestFurtherDatabaseTakesNoEventUntilAMove(t *testing.T) {
 					}))
 				s.expectAllIn(s.billing)
 				if !log.Has(waitsLine, "jetmesh subs move billing billing", s.billing.Pool.Config().ConnConfig.Database) {
-					t.Errorf("the further process has logged:\n%s", log)
+					s.t.Errorf("the further process has logged:\n%s", log)
 				}
 
 				stop() // as in a deploy
@@ -131,14 +131,14 @@ func TestFurtherDatabaseTakesNoEventUntilAMove(t *testing.T) {
 				s.expectAllIn(s.billing)
 
 				if _, err := s.move("billing", "billing", outbox.MoveOptions{ToInbox: databaseOf(other)}); err == nil || !strings.Contains(err.Error(), "billing is bound to") {
-					t.Errorf("a move that would leave the notes behind: %v", err)
+					s.t.Errorf("a move that would leave the notes behind: %v", err)
 				}
 				moved, err := s.move("billing", "billing", outbox.MoveOptions{Inbox: databaseOf(s.billing), ToInbox: databaseOf(other)})
 				if err != nil || moved.Notes != 40 {
-					t.Fatalf("moved %+v: %v", moved, err)
+					s.t.Fatalf("moved %+v: %v", moved, err)
 				}
 				s.expectAllIn(other)
-				meshtest.Await(t, "the first process to say that it waits", func() bool { return firstLog.Has(waitsLine) })
+				meshtest.Await(s.t, "the first process to say that it waits", func() bool { return firstLog.Has(waitsLine) })
 
 				s.shop.Write(mesh.Event{Consumer: "views", Type: "order.viewed", AggregateType: "order", AggregateID: "1", Payload: []byte("7")})
 				<-viewed
@@ -178,16 +178,16 @@ func TestBindingOutlastsTheDataOfNATS(t *testing.T) {
 				stop()
 				time.Sleep(time.Second)
 
-				s.shop = meshtest.WithPool(t, s.shop.Pool)
-				s.billing = meshtest.On(t, s.billing.Pool, s.shop.NC)
-				other = meshtest.On(t, other.Pool, s.shop.NC)
+				s.shop = meshtest.New(s.t) // with an empty NATS
+				s.billing = meshtest.On(s.t, s.billing.Pool, s.shop.NC)
+				other = meshtest.On(s.t, other.Pool, s.shop.NC)
 				s.shop.Relay(outbox.RelayConfig{})
 				log, _ := s.startOn(other)
 				if log.Has(waitsLine) != isKnown {
-					t.Errorf("the further process has logged:\n%s", log)
+					s.t.Errorf("the further process has logged:\n%s", log)
 				}
 				s.startOn(s.billing)
-				meshtest.Await(t, "the further process to wait", func() bool { return log.Has(waitsLine) })
+				meshtest.Await(s.t, "the further process to wait", func() bool { return log.Has(waitsLine) })
 				s.expectAllIn(s.billing)
 			})
 		})
@@ -201,7 +201,7 @@ func TestSubscriberLeavesADatabaseThatIsGoneWithTheDataOfNATS(t *testing.T) {
 		_, stopOther := s.startOn(other)
 		stop()
 		stopOther()
-		s.shop = meshtest.WithPool(s.t, s.shop.Pool)
+		s.shop = meshtest.New(s.t) // with an empty NATS
 		other = meshtest.On(s.t, other.Pool, s.shop.NC)
 		s.shop.Relay(outbox.RelayConfig{})
 		s.startOn(other)
@@ -241,7 +241,7 @@ func TestMoveToANewNameBindsThatName(t *testing.T) {
 					opts.ToInbox = databaseOf(right)
 				}
 				_, err := s.move("billing", "invoices", opts)
-				requireNoError(t, err)
+				requireNoError(s.t, err)
 				for _, env := range []*meshtest.Env{wrong, right} {
 					sub := billingOn(env)
 					sub.Name = "invoices"
@@ -274,17 +274,17 @@ func TestDatabasesFromBeforeTheBindingGoOnUntilAnOperatorChooses(t *testing.T) {
 				stops[0]()
 				stops[1]()
 				if evidence == "notes" {
-					id := scan[string](t, other, `select id::text from mesh.mark`)
-					requireNoError(t, meshaccess.Engine(other.NewMesh()).Registry.Checkpoints.Delete(t.Context(), floors.Mark.Key(id)))
+					id := scan[string](s.t, other, `select id::text from mesh.mark`)
+					requireNoError(s.t, meshaccess.Engine(other.NewMesh()).Registry.Checkpoints.Delete(s.t.Context(), floors.Mark.Key(id)))
 				}
 
 				s.startOn(s.billing)
 				log, _ := s.startOn(other)
 				s.startOn(s.further())
 				s.expectShared(s.billing, other)
-				meshtest.Await(t, "the warning", func() bool { return log.Has("runs on several databases", "jetmesh subs move billing billing") })
+				meshtest.Await(s.t, "the warning", func() bool { return log.Has("runs on several databases", "jetmesh subs move billing billing") })
 				_, err := s.move("billing", "billing", outbox.MoveOptions{ToInbox: databaseOf(s.billing)})
-				requireNoError(t, err)
+				requireNoError(s.t, err)
 				s.expectAllIn(s.billing)
 			})
 		})
@@ -359,7 +359,7 @@ func TestDumpReplacesItsStoppedOriginal(t *testing.T) {
 		t.Run(age, func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
 				s.shop.Relay(outbox.RelayConfig{})
-				exec(t, s.billing, `update mesh.meta set home = mesh.home(), source_id = gen_random_uuid()`) // as its own migration would
+				exec(s.t, s.billing, `update mesh.meta set home = mesh.home(), source_id = gen_random_uuid()`) // as its own migration would
 				restore := s.dump()
 				_, stop := s.startOn(s.billing)
 				s.expectAllIn(s.billing)
@@ -374,7 +374,7 @@ func TestDumpReplacesItsStoppedOriginal(t *testing.T) {
 					log, stop = s.startOn(restored)
 					s.expectAllIn(restored)
 					if log.Has(waitsLine) {
-						t.Errorf("the process has logged:\n%s", log)
+						s.t.Errorf("the process has logged:\n%s", log)
 					}
 					time.Sleep(10 * time.Second)
 				}
