@@ -139,6 +139,7 @@ func (s *merged) add(other Subscription) error {
 	mergeSetting(&errs, s.Name, "start", &s.Start, other.Start)
 	mergeSetting(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
 	mergeSetting(&errs, s.Name, "holdOnFailure", &s.HoldOnFailure, other.HoldOnFailure)
+	mergeSetting(&errs, s.Name, "anyDatabase", &s.AnyDatabase, other.AnyDatabase)
 	mergeSetting(&errs, s.Name, "fairBy", &s.FairBy, other.FairBy)
 	return errors.Join(errs...)
 }
