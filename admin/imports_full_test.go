@@ -20,10 +20,10 @@ import (
 	"jetmesh/saga/command"
 )
 
-var pricesImported = mesh.Topic[inCents]{Type: "price.imported", AggregateType: "price"}
+var pricesImported = mesh.Topic[struct{}]{Type: "price.imported", AggregateType: "price"}
 
 func pricesSubscriber() mesh.Subscription {
-	return mesh.Handle(pricesImported.Subscriber("prices", mesh.FromOldest), func(context.Context, mesh.Delivery[inCents]) error { return nil })
+	return mesh.Handle(pricesImported.Subscriber("prices", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return nil })
 }
 
 // publishPrices publishes n events of one aggregate, and returns their time.

@@ -56,7 +56,7 @@ func TestOverviewNamesAClientOnAnotherSchema(t *testing.T) {
 			}
 		}
 		s.publish("O-1")
-		if _, err := s.Pool.Exec(t.Context(), `select relayed.publish('order.placed', 'order', 'O-2', '{}')`); err != nil {
+		if _, err := s.Pool.Exec(t.Context(), `select relayed.publish('order.placed', 'order', 'O-2', '{"Cents":1}')`); err != nil {
 			t.Fatal(err)
 		}
 		bikes := s.prepare("bikes", embedded.Config{Schema: "bikes", Subscriptions: []mesh.Subscription{

@@ -162,7 +162,7 @@ func TestEventThatTellsOfNoOrderIsADeadLetter(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(s.Subscription())
 	w := env.Write(mesh.Event{Consumer: orders.Consumer, Type: orders.PlacedType, AggregateType: "order", AggregateID: "O-1",
-		Payload: []byte(`{"id":"O-1"}`)})[0]
+		Payload: []byte(`{"id":"O-1","customer":"","product":"tea","quantity":2,"cents":1290}`)})[0]
 	row := env.AwaitStatus(w.Row.ID, outbox.StatusFailed)
 	if row.NextRetryAt != nil || !strings.Contains(row.ErrorMessage, "no customer") {
 		t.Errorf("row %+v, want it exhausted at once", row)

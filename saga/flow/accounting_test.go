@@ -166,21 +166,24 @@ func TestFlowThatLacksAnAddedNoReturnIsFlaggedIfAStepAfterItStays(t *testing.T) 
 	}
 }
 
-func TestAwaitedEventOfAnotherTypeFlagsTheFlow(t *testing.T) {
+func TestAwaitedEventOfAnotherTypeStallsOrFlagsTheFlow(t *testing.T) {
 	refuse := awaitPaid.Check(func(None, payment) error { return Refused("too little") })
-	for payload, flag := range map[string]string{`{"Amount":900}`: " mismatch", `{"Cents":0,"New":1}`: ""} {
+	for payload, want := range map[string]struct{ applied, refused, late string }{
+		`{"Amount":900}`:      {"running code_failed", "running code_failed", "undone mismatch"},
+		`{"Cents":0,"New":1}`: {"done", "undone", "undone"},
+	} {
 		r := newDryRun(t, awaitPaid.Apply(func(*None, payment) {}))
 		r.event("paid", payload, noon)
-		r.want("done" + flag)
+		r.want(want.applied)
 
 		r = newDryRun(t, awaitGo.Or(refuse))
 		r.event("paid", payload, noon)
-		r.want("undone" + flag)
+		r.want(want.refused)
 
 		r = newDryRun(t, refuse)
 		r.fire()
 		r.event("paid", payload, r.now)
-		r.want("undone" + flag)
+		r.want(want.late)
 
 		r = newDryRun(t, awaitPaid) // nothing reads the payload
 		r.event("paid", payload, noon)

@@ -40,7 +40,7 @@ type ChangingMesh struct {
 }
 
 type Numbered struct {
-	N int `json:"n"`
+	N int `json:"n,omitempty"` // an event that is not part of the traffic has none
 }
 
 // NewChangingMesh makes the test parallel, and starts a mesh with a relay.
