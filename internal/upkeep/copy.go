@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
@@ -20,7 +21,7 @@ import (
 
 // CopyOptions configures [CopyStreams].
 type CopyOptions struct {
-	Replicas        int                         // replicas of each copy; 0 keeps the original's number
+	Replicas        int                         // replicas of each copy; 0 means 3 on a cluster, otherwise the original's number
 	AllowRedelivery bool                        // copy even if durables will deliver acked messages again
 	Copied          func(*jetstream.StreamInfo) // called after each stream is copied
 }
@@ -28,7 +29,8 @@ type CopyOptions struct {
 // A streamState is a stream with its durables.
 type streamState struct {
 	*jetstream.StreamInfo
-	durables []*jetstream.ConsumerInfo
+	durables      []*jetstream.ConsumerInfo
+	givenReplicas int // see [topology.WithGivenReplicas]
 }
 
 // CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS system, using
@@ -55,13 +57,29 @@ func CopyStreams(ctx context.Context, m, to *mesh.Mesh, opts CopyOptions) error 
 			return err
 		}
 	}
+	replicas := opts.Replicas
+	if replicas == 0 {
+		if replicas, err = replicasOfCopies(ctx, to, streams); err != nil {
+			return err
+		}
+	}
 	for _, s := range streams {
-		if err := ensureCopy(ctx, m, to, s, opts.Replicas); err != nil {
+		s.givenReplicas = opts.Replicas
+		if err := ensureCopy(ctx, m, to, s, replicas); err != nil {
 			return fmt.Errorf("mesh: copy stream %s: %w", s.Config.Name, err)
 		}
 		opts.Copied(s.StreamInfo)
 	}
 	return verifyCopy(ctx, m, to, streams)
+}
+
+// replicasOfCopies returns the number of replicas for copies that were given none, or 0 for that of the originals.
+func replicasOfCopies(ctx context.Context, to *mesh.Mesh, streams []streamState) (int, error) {
+	originals := make([]*jetstream.StreamInfo, len(streams))
+	for i, s := range streams {
+		originals[i] = s.StreamInfo
+	}
+	return meshaccess.Engine(to).Topology.ReplicasOfCopies(ctx, originals)
 }
 
 // stoppedStreams lists the mesh's streams. It fails if a process is still pulling from any of them.
@@ -81,7 +99,7 @@ func stoppedStreams(ctx context.Context, m *mesh.Mesh) (streams []streamState, e
 		if i := slices.IndexFunc(durables, hasWaitingPulls); i >= 0 {
 			return nil, changeErrorf("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", durables[i].Name, info.Config.Name)
 		}
-		streams = append(streams, streamState{info, durables})
+		streams = append(streams, streamState{StreamInfo: info, durables: durables})
 	}
 	return streams, nil
 }
@@ -200,7 +218,8 @@ func copyStream(ctx context.Context, m, to *mesh.Mesh, s streamState, replicas i
 	if replicas > 0 {
 		snapshot.Config["num_replicas"] = fmt.Append(nil, replicas)
 	}
-	if snapshot.Config["metadata"], err = json.Marshal(natsconn.CopyMetadata(s.StreamInfo)); err != nil {
+	copied := jetstream.StreamConfig{Name: name, Metadata: natsconn.CopyMetadata(s.StreamInfo)}
+	if snapshot.Config["metadata"], err = json.Marshal(topology.WithGivenReplicas(m.Names, copied, s.givenReplicas)); err != nil {
 		return err
 	}
 	request, err := json.Marshal(map[string]any{"config": snapshot.Config, "state": snapshot.State})

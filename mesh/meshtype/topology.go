@@ -8,7 +8,7 @@ import (
 
 // Topology is the size of a mesh's streams. Zero values mean the defaults.
 type Topology struct {
-	Replicas     int   // 1, or 3 on a cluster; default: same as the existing streams, else the fewest that the account allows
+	Replicas     int   // 1 or 3; default: same as the existing streams, else 3 on a cluster if the account has room, else 1
 	MaxBytes     int64 // size of the events stream; default 4 GiB. A full stream pauses the relays
 	MaxDeadBytes int64 // size of the dead-letter stream; default 1 GiB
 	MaxLedger    int64 // bytes each for failure records, outcomes, the admin bucket and the audit log; default 512 MiB
@@ -43,7 +43,7 @@ type StreamState struct {
 const (
 	StreamCreated = "created"
 	StreamExists  = "exists"  // the stream already existed and matches
-	StreamChanged = "changed" // mesh.Mesh.ChangeStreams changed the stream; Note says how
+	StreamChanged = "changed" // the stream was changed; Note says how
 	StreamDiffers = "differs" // the stream has other settings; Err lists them
 	StreamFailed  = "failed"  // the lookup, creation or change failed
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/text/quantity"
 )
@@ -23,8 +24,8 @@ type serverState struct {
 	lag       uint64 // the server's largest lag in any stream, in operations
 }
 
-// replicaFindings returns one finding for each faulty server, however many streams it holds. It returns none if no
-// stream is replicated.
+// replicaFindings returns one finding for each faulty server, however many streams it holds, and one for the streams
+// that lack replicas. It returns none outside a cluster.
 func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 	servers := map[string]*serverState{}
 	server := func(name string) *serverState {
@@ -69,6 +70,9 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 			findings = append(findings, f)
 		}
 	}
+	if few := topology.Unreplicated(infos); len(few) > 0 {
+		findings = append(findings, unreplicatedFinding(few, topology.OneReplicaChosen(infos)))
+	}
 	if replicated > 0 && len(findings) == 0 {
 		findings = append(findings, ok("%s replicated, and every replica follows its leader", quantity.Phrase(replicated, "stream is", "streams are")))
 	}
@@ -76,6 +80,18 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 		findings[i].Check = "streams.replicas"
 	}
 	return findings
+}
+
+func unreplicatedFinding(few []*jetstream.StreamInfo, chosen bool) Finding {
+	names := make([]string, len(few))
+	for i, info := range few {
+		names[i] = info.Config.Name
+	}
+	if chosen {
+		return ok("one replica of %s, as --replicas 1 has asked", streamCount(names)).fact("streams", names)
+	}
+	return ok("fewer than three replicas of %s, which the loss of one server can stop", streamCount(names)).
+		level(Warning, "run `jetmesh setup`, which adds replicas or says why it cannot; to keep one replica, run `jetmesh setup --replicas 1`").fact("streams", names)
 }
 
 func (s *serverState) finding(name string) Finding {

@@ -70,6 +70,18 @@ func Unreachable(err error) bool {
 	return slices.ContainsFunc(outages, func(target error) bool { return errors.Is(err, target) })
 }
 
+// CannotPlace reports whether a cluster has refused a stream's replicas for lack of suitable servers.
+func CannotPlace(err error) bool {
+	api, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && (api.ErrorCode == codeNoPeers || api.ErrorCode == codeNoResources)
+}
+
+// StreamOffline reports whether a stream exists, but all of its servers are down.
+func StreamOffline(err error) bool {
+	api, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && api.ErrorCode == codeStreamOffline
+}
+
 // isStorageFull reports whether the servers that could hold a replica are up but full. Only the error's text says so.
 func isStorageFull(api *jetstream.APIError) bool {
 	return api.ErrorCode == codeNoPeers && strings.Contains(api.Description, "insufficient storage")

@@ -34,13 +34,13 @@ func (m *Manager) compareLimitsAfter(ctx context.Context, err error) error {
 }
 
 func (m *Manager) ensureTopology(ctx context.Context) error {
-	err := m.VerifyTopology(ctx, meshtype.Topology{})
+	err := m.verifyForWork(ctx, meshtype.Topology{})
 	if missing := (*meshtype.TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
 		var states []meshtype.StreamState
 		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleRelay))
 		if !bus.Unreachable(err) && slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamDiffers }) {
 			// Another process may have just created the streams with other sizes, so ignore sizes.
-			return m.VerifyTopology(ctx, meshtype.Topology{})
+			return m.verifyForWork(ctx, meshtype.Topology{})
 		}
 	}
 	return err
@@ -53,7 +53,7 @@ func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
 		return err
 	}
-	return m.compareLimitsAfter(ctx, m.VerifyTopology(ctx, m.configured))
+	return m.compareLimitsAfter(ctx, m.verifyForWork(ctx, m.configured))
 }
 
 // ApplyTopology is mesh.Mesh.ApplyTopology with a result for each stream. The list is empty if it failed before the
@@ -120,6 +120,9 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshtype.Role, want, full jetstream.StreamConfig,
 	created map[string]bool, mayCreate func() bool) (note string, err error) {
 	s, err := m.bus.JS.Stream(ctx, want.Name)
+	if m.worksWithout(r, want.Name, err) {
+		return "is offline", nil
+	}
 	if errors.Is(err, jetstream.ErrStreamNotFound) && mayCreate() {
 		s, err = m.createStream(ctx, t, want, full)
 		created[want.Name] = err == nil
@@ -141,11 +144,25 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 	if err == nil && r == meshtype.RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
 		err = m.allowConsumers(ctx, want.Name)
 	}
+	if err == nil && r == meshtype.RoleAdmin {
+		err = m.storeGivenReplicas(ctx, got, t.Replicas)
+	}
 	return note, err
 }
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
 func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error {
+	return m.verify(ctx, t, func(string, error) bool { return false })
+}
+
+// verifyForWork is [Manager.VerifyTopology] for a process that is about to work.
+func (m *Manager) verifyForWork(ctx context.Context, t meshtype.Topology) error {
+	return m.verify(ctx, t, func(stream string, err error) bool {
+		return m.worksWithout(m.bus.RoleOr(meshtype.RoleHandler), stream, err)
+	})
+}
+
+func (m *Manager) verify(ctx context.Context, t meshtype.Topology, ignore func(stream string, err error) bool) error {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
@@ -155,6 +172,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 		switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 		case errors.Is(err, jetstream.ErrStreamNotFound):
 			errs[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
+		case ignore(all[i].Name, err):
 		case err != nil:
 			errs[i] = fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
 		default:
@@ -176,7 +194,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 			switch info, err := m.bus.JS.ReplicaState(ctx, all[i].Name); {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
 				missing[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
-			case errors.Is(err, nats.ErrPermissionViolation):
+			case errors.Is(err, nats.ErrPermissionViolation), m.worksWithout(m.bus.RoleOr(meshtype.RoleHandler), all[i].Name, err):
 			case err != nil:
 				return fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
 			case !natsconn.HasQuorum(info):

@@ -32,18 +32,20 @@ const fallbackMaxBytes = 128 << 20
 // createStream creates a stream, lowering any default that exceeds a server limit. It never lowers the explicit
 // settings in asked.
 func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
-	if t.Replicas == 0 {
-		if cfg.Replicas, err = m.defaultReplicas(ctx); err != nil {
-			return nil, err
-		}
+	if cfg.Replicas, err = m.newReplicas(ctx, t); err != nil {
+		return nil, err
 	}
 	cfg.MaxConsumers = maxConsumers
 	if cfg.Name == m.versionedStream() {
 		cfg.Metadata = withCurrentVersion(nil)
 	}
+	cfg.Metadata = WithGivenReplicas(m.bus.Names, cfg, t.Replicas)
 	for {
 		s, err := m.bus.JS.CreateStream(ctx, cfg)
 		again := false
+		if isStandalone(err) && t.Replicas == 0 { // a leaf node looks like a cluster
+			again = natsconn.LowerLimit(&cfg.Replicas, 1)
+		}
 		if tooManyConsumers(err) {
 			again = cfg.MaxConsumers != 0
 			cfg.MaxConsumers = 0
@@ -67,29 +69,6 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 			return s, err
 		}
 	}
-}
-
-// defaultReplicas is the number of replicas of the mesh's first stream that exists. Without one it is 1, or 3 if the
-// account has a tier only for that.
-func (m *Manager) defaultReplicas(ctx context.Context) (int, error) {
-	for _, cfg := range requiredStreams(meshtype.Topology{}, m.bus.Names) {
-		s, err := m.bus.JS.Stream(ctx, cfg.Name)
-		if err == nil {
-			return s.CachedInfo().Config.Replicas, nil
-		}
-		if !errors.Is(err, jetstream.ErrStreamNotFound) {
-			return 0, err
-		}
-	}
-	account, err := m.bus.JS.AccountInfo(ctx)
-	if err != nil {
-		return 0, err
-	}
-	_, _, one := natsconn.TierOf(account, 1)
-	if _, _, three := natsconn.TierOf(account, 3); three && !one {
-		return 3, nil
-	}
-	return 1, nil
 }
 
 // allowConsumers raises the consumer limit of a stream that was made without one, if the account allows that.

@@ -72,6 +72,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 	}
 	got, used := stream.CachedInfo().Config, int64(stream.CachedInfo().State.Bytes)
 	replicas, size := cmp.Or(want.Replicas, got.Replicas), cmp.Or(want.MaxBytes, got.MaxBytes)
+	metadata := WithGivenReplicas(m.bus.Names, got, want.Replicas)
 	want.Replicas, want.MaxBytes = 0, 0
 	if err := m.compareOwnStream(want, got); err != nil {
 		return nil, err
@@ -101,7 +102,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 	if replicas == got.Replicas && size == got.MaxBytes {
 		return changes, nil
 	}
-	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]any{"num_replicas": replicas, "max_bytes": size})
+	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]any{"num_replicas": replicas, "max_bytes": size, "metadata": metadata})
 	if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}

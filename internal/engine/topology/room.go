@@ -49,12 +49,15 @@ func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
 	if err != nil {
 		return fmt.Errorf("mesh: ask for JetStream's limits: %w", err)
 	}
-	replicas := t.Replicas
-	if replicas == 0 {
-		if replicas, err = m.defaultReplicas(ctx); err != nil {
-			return fmt.Errorf("mesh: look up streams: %w", err)
-		}
+	replicas, err := m.newReplicas(ctx, t)
+	if err != nil {
+		return fmt.Errorf("mesh: look up streams: %w", err)
 	}
+	return m.roomFor(ctx, account, t, replicas)
+}
+
+// roomFor returns an error if the account cannot hold the missing streams with this number of replicas.
+func (m *Manager) roomFor(ctx context.Context, account *jetstream.AccountInfo, t meshtype.Topology, replicas int) error {
 	tier, name, ok := natsconn.TierOf(account, replicas)
 	if !ok {
 		return fmt.Errorf("mesh: the NATS account has no tier %s with file storage: have it added, or set %s to a tier that the account has",
@@ -97,4 +100,34 @@ func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
 		return fmt.Errorf("mesh: the missing streams need %d bytes, and %s has room for %d: %s", needed, of, free, remedy)
 	}
 	return nil
+}
+
+// roomToReplicate returns an error if the account cannot hold three replicas of few, which are some of the mesh's
+// streams all. As in [Manager.checkRoom], a change can still fail.
+func roomToReplicate(account *jetstream.AccountInfo, all, few []*jetstream.StreamInfo) error {
+	tier, name, ok := natsconn.TierOf(account, SafeReplicas)
+	if !ok {
+		return fmt.Errorf("the NATS account has no tier %s with file storage: have it added", name)
+	}
+	needed := int64(tier.ReservedStore) // counts one replica of each stream
+	if name == "" {
+		needed += sizeOf(all) * (SafeReplicas - 1)
+	} else {
+		needed += sizeOf(few)
+		if limit := tier.Limits.MaxStreams; limit > 0 && tier.Streams+len(few) > limit {
+			return fmt.Errorf("tier %s of the NATS account allows %s: have max_streams raised", name, quantity.Of(limit, "stream"))
+		}
+	}
+	if limit := tier.Limits.MaxStore; limit > 0 && needed > limit {
+		return fmt.Errorf("with three replicas the NATS account needs %d bytes, and may have %d: have its storage limit raised, or make the streams smaller", needed, limit)
+	}
+	return nil
+}
+
+// sizeOf returns the bytes that one replica of each stream reserves.
+func sizeOf(streams []*jetstream.StreamInfo) (total int64) {
+	for _, s := range streams {
+		total += max(s.Config.MaxBytes, 0)
+	}
+	return total
 }

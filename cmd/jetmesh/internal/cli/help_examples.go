@@ -21,8 +21,7 @@ jetmesh dev --databases ordering,payments,depot`,
 	"serve": `jetmesh serve --listen 127.0.0.1:9464
 jetmesh serve --roles admin --admin-listen 127.0.0.1:8080`,
 	"setup": `jetmesh setup
-jetmesh setup --grant service=shop
-jetmesh setup --replicas 3`,
+jetmesh setup --grant service=shop`,
 	"migrate up": `jetmesh migrate up --database-url postgres://relay@localhost/shop`,
 	"overview": `jetmesh overview
 jetmesh overview --outbox billing`,

@@ -43,6 +43,8 @@ func newSetup(s *settings.Settings) *cobra.Command {
 It does what migrate up, migrate grants --apply and topology apply do. Run it once for each database,
 and again after each upgrade. It is safe to repeat, also from several machines at once.
 
+On a NATS cluster, new and existing streams get three replicas, unless --replicas 1 was given once.
+
 It needs the schema's owner in JETMESH_DATABASE_URL, and the NATS user admin in JETMESH_ADMIN_NATS_URL
 or JETMESH_NATS_URL.
 
@@ -187,7 +189,11 @@ func (c *setupCall) applyStreams(ctx context.Context, m *mesh.Mesh) error {
 		}
 	}
 	if len(states) > 0 {
-		say(c.out, "Streams: %s created, %s unchanged.", quantity.Number(count[mesh.StreamCreated]), quantity.Number(count[mesh.StreamExists]))
+		changed := ""
+		if n := count[mesh.StreamChanged]; n > 0 {
+			changed = quantity.Number(n) + " changed, "
+		}
+		say(c.out, "Streams: %s created, %s%s unchanged.", quantity.Number(count[mesh.StreamCreated]), changed, quantity.Number(count[mesh.StreamExists]))
 	}
 	for _, st := range notable {
 		var line strings.Builder

@@ -102,5 +102,22 @@ func (c *setupCall) planStreams(ctx context.Context, m *mesh.Mesh) error {
 	for _, differs := range differing {
 		say(c.out, "Streams: %s differs, so setup would fail: %s.", differs.Stream, streamProblem(differs))
 	}
+	if t.Replicas != 0 {
+		return nil
+	}
+	return c.planReplicas(ctx, m)
+}
+
+func (c *setupCall) planReplicas(ctx context.Context, m *mesh.Mesh) error {
+	plan, err := meshaccess.Engine(m).Topology.PlanReplication(ctx)
+	if err != nil || len(plan.Streams) == 0 {
+		return err
+	}
+	streams := quantity.Of(len(plan.Streams), "stream")
+	if plan.Obstacle != nil {
+		say(c.out, "Streams: would leave %s without replicas: %v.", streams, plan.Obstacle)
+	} else {
+		say(c.out, "Streams: would give %s three replicas. To keep one, add --replicas 1.", streams)
+	}
 	return nil
 }

@@ -79,9 +79,11 @@ A stream that differs is named, and the exit code is 1.
 Nothing is created unless the account has room for all streams. --total-bytes divides one size
 among them.
 
+On a cluster, new and existing streams get three replicas, unless --replicas 1 was given once.
+
 With --change, existing streams get the replicas and sizes that are given. No message is deleted:
 
-  jetmesh topology apply --change --replicas 3
+  jetmesh topology apply --change --replicas 1
   jetmesh topology apply --change --size KV_mesh-failures=1073741824
 
 It needs the admin user of nats.conf, in JETMESH_NATS_URL or, beside the relay's URL, in JETMESH_ADMIN_NATS_URL.
@@ -113,7 +115,7 @@ Relays and handlers only check that the streams exist.`,
 	return cmd
 }
 
-// apply creates the missing streams. With change, it also alters the existing ones.
+// apply creates the missing streams, and replicates those that were given no number. With change, it also alters the existing ones.
 func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, sizes map[string]int64) (states []mesh.StreamState, err error) {
 	if !f.queues && (f.hooks.QueueBytes != 0 || f.hooks.QueueDepth != 0) {
 		if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
@@ -135,8 +137,32 @@ func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, size
 	if err != nil {
 		return states, err
 	}
-	optional, err := m.ApplyWebhookStreams(ctx, hooks)
-	return append(states, optional...), err
+	var replicated []mesh.StreamState
+	if t.Replicas == 0 {
+		replicated, err = meshaccess.Engine(m).Topology.Replicate(ctx)
+	}
+	if err == nil {
+		var optional []mesh.StreamState
+		optional, err = m.ApplyWebhookStreams(ctx, hooks)
+		states = append(states, optional...)
+	}
+	return mergeStates(states, replicated), err
+}
+
+// mergeStates adds the changes and notes of more to the states of the same streams.
+func mergeStates(states, more []mesh.StreamState) []mesh.StreamState {
+	for _, other := range more {
+		i := slices.IndexFunc(states, func(st mesh.StreamState) bool { return st.Stream == other.Stream })
+		if i < 0 {
+			states = append(states, other)
+			continue
+		}
+		if states[i].State == mesh.StreamExists {
+			states[i].State = other.State
+		}
+		states[i].Note = strings.TrimPrefix(states[i].Note+"; "+other.Note, "; ")
+	}
+	return states
 }
 
 func printStream(w io.Writer, st mesh.StreamState) {

@@ -66,7 +66,7 @@ During the copy, the admin user of both servers must also be allowed to publish 
 	cmd.Flags().StringVar(&creds, "to-nats-creds", "", "as --nats-creds, for the new NATS")
 	cmd.Flags().StringVar(&ca, "to-nats-ca", "", "as --nats-ca, for the new NATS")
 	cmd.Flags().StringVar(&domain, "to-nats-domain", "", "as --nats-domain, for the new NATS")
-	cmd.Flags().IntVar(&opts.Replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
+	cmd.Flags().IntVar(&opts.Replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: 3 on a cluster, otherwise as now)")
 	cmd.Flags().BoolVar(&opts.AllowRedelivery, "allow-redelivery", false, "copy from a cluster even if acked messages will be delivered again")
 	settings.CommandLineOnly(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-nats-domain", "to-replicas", "allow-redelivery")
 	return cmd

@@ -8,7 +8,7 @@ import (
 
 // RegisterTopology adds the flags for the replicas and sizes of new streams.
 func RegisterTopology(flags *pflag.FlagSet, t *mesh.Topology) {
-	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: same as existing streams, or the fewest that the account allows)")
+	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: same as existing streams, or 3 on a cluster)")
 	flags.Int64Var(&t.MaxBytes, "max-bytes", 0, "size of the events stream to create, in bytes (default 4 GiB)")
 	flags.Int64Var(&t.MaxCommandBytes, "max-command-bytes", 0, "size of the commands bucket to create, in bytes (default 512 MiB)")
 	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "retention of the audit stream to create (default 8760h)")
