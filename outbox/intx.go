@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
@@ -20,6 +21,10 @@ import (
 // InTx runs fn in a transaction. It commits if fn returns nil, and rolls back otherwise or if ctx ends before COMMIT.
 // COMMIT itself ignores ctx, but times out after 30 s. Only then, or if the connection breaks, is it unknown whether
 // the transaction committed.
+//
+// In a handler that has a transaction on the same pool, InTx returns an error unless ctx comes from [Join] or [Apart].
+// That includes [OnExhausted], and the participants and callbacks of flows. For [NewORM], which sees no pool, the client and
+// its copies count as the same pool.
 //
 // fn's context carries a trace id, which [mesh.TraceID] returns: that of ctx, or else a new one. The events, commands and
 // flows of the transaction share it.
@@ -36,14 +41,52 @@ import (
 // If the database is read-only, a client for a pool drops its connection, so that a later call finds the new primary. A
 // client for an ORM cannot do that.
 func (c Client[Tx]) InTx(ctx context.Context, fn func(ctx context.Context, tx Tx) error) error {
-	return c.run(ctx, func(tx Tx) error {
+	traced := func(ctx context.Context, tx Tx) error {
 		conn, err := c.conn(tx)
 		if err != nil {
 			return err
 		}
 		return fn(conn.traced(ctx), tx)
-	})
+	}
+	apart := sibling.WantsOwnTransaction(ctx)
+	switch handler := inbox.HandlerOn[Tx](ctx, c.database()); {
+	case handler == nil:
+	case ctx.Value(joinKey{}) != nil && !apart:
+		return handler.Join(ctx, traced)
+	case handler.Ended():
+	case !apart:
+		return errInHandler
+	case c.turn != nil:
+		return errApartOnOneConnection
+	}
+	return c.run(ctx, func(tx Tx) error { return traced(ctx, tx) })
 }
+
+var (
+	errInHandler = errors.New("outbox: InTx was called in a handler that has a transaction on the same pool: " +
+		"pass outbox.Join(ctx) to commit with the handler, or outbox.Apart(ctx) to commit at once, and again in each retry")
+	errApartOnOneConnection = errors.New("outbox: InTx cannot commit apart from the handler, which uses the client's only connection: give the client a pool")
+)
+
+type joinKey struct{}
+
+// Join returns a context with which [Client.InTx] joins the transaction of the handler that got ctx. Its function's work
+// then commits or rolls back with the handler's. Outside such a handler, or on another pool, InTx begins a transaction as
+// always. So a function that serves both requests and handlers can call:
+//
+//	box.InTx(outbox.Join(ctx), fn)
+//
+// fn runs in a savepoint: if it fails, only its own work is undone. The transaction keeps the handler's isolation level,
+// and holds fn's locks and local settings until the handler ends. InTx returns an error if the handler has returned, or
+// if another goroutine has joined. A nested InTx needs the context that fn got.
+func Join(ctx context.Context) context.Context { return context.WithValue(ctx, joinKey{}, true) }
+
+// Apart returns a context with which [Client.InTx] commits apart from the transaction of the handler that got ctx. Its
+// function's work survives the handler's rollback, and each retry repeats it. The transaction needs a second connection,
+// and must not wait for a row that the handler has locked.
+//
+// Apart wins over [Join]. Sagas and their callbacks always commit apart.
+func Apart(ctx context.Context) context.Context { return sibling.OwnTransaction(ctx) }
 
 func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 	if c.open == nil {
@@ -54,10 +97,6 @@ func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 	}
 	if c.begin == nil {
 		return fmt.Errorf("outbox: %w", &mesh.FieldError{Field: "db", Reason: "of the client is nil: give it a pool"})
-	}
-	if subscription := inbox.HandlerOn(ctx, c.database()); subscription != "" && advice.InTest(ctx) {
-		advice.HandlerTransaction.WarnOnce(ctx, subscription).Str("subscription", subscription).
-			Msg("InTx in a transactional handler commits apart from it, so a retry repeats its work: use the handler's tx")
 	}
 	tx, err := c.begin(ctx)
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/defaults"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
@@ -225,7 +224,7 @@ type poolTransactor struct {
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
 	// Not Client.InTx, which would choose a trace id before the first event does.
-	return outboxaccess.Private.InTx(sibling.OwnTransaction(ctx), t.pool, func(tx pgx.Tx) error {
+	return outboxaccess.Private.InTx(ctx, t.pool, func(tx pgx.Tx) error {
 		tx.(interface{ KeepOpen() }).KeepOpen()
 		return fn(tx)
 	})

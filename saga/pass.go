@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/travel"
+	"jetmesh/outbox"
 )
 
 // runNextPass claims one due saga and runs a compensation pass on it. It returns zero Stats if no saga was claimed.
@@ -86,7 +87,7 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 
 // drainContext returns the context for one pass. It is cancelled DrainTimeout after ctx ends.
 func (r *Relay) drainContext(ctx context.Context) (context.Context, func()) {
-	working, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	working, cancel := context.WithCancel(outbox.Apart(context.WithoutCancel(ctx)))
 	stop := context.AfterFunc(ctx, func() {
 		timer := time.AfterFunc(r.cfg.DrainTimeout, cancel)
 		context.AfterFunc(working, func() { timer.Stop() })

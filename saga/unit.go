@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/outbox"
 )
 
 // A Unit is a unit of work: several [Work] values that succeed or fail together. It holds no resources before Commit,
@@ -34,6 +35,7 @@ func (u *Unit) Commit(ctx context.Context) error {
 	if u.done.Swap(true) {
 		return ErrUnitDone
 	}
+	ctx = outbox.Apart(ctx) // also for the callbacks
 	tries := triesOf(u.works)
 	defer tries.drop()
 	defer u.clear()

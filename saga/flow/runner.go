@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/outboxaccess"
@@ -189,7 +188,7 @@ func (r Runner[S, Tx]) Update(ctx context.Context, tx Tx, id string, change func
 
 // Get reads a flow, or returns [ErrNotFound] or [ErrNewerData]. The data of an erased flow is the zero value.
 func (r Runner[S, Tx]) Get(ctx context.Context, id string) (f Flow[S], err error) {
-	err = r.Outbox.InTx(sibling.OwnTransaction(ctx), func(ctx context.Context, tx Tx) error {
+	err = r.Outbox.InTx(outbox.Apart(ctx), func(ctx context.Context, tx Tx) error {
 		f, err = r.GetTx(ctx, tx, id)
 		return err
 	})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +14,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -62,7 +62,7 @@ func (f Filter) where(args ...any) (string, []any) {
 	}
 	for _, c := range [][2]string{{"definition", f.Definition}, {"aggregate_id", f.AggregateID}, {"trace_id", f.TraceID}} {
 		if c[1] != "" {
-			and(c[0]+" = $%d", strings.ReplaceAll(strings.ToValidUTF8(c[1], "\uFFFD"), "\x00", "\uFFFD"))
+			and(c[0]+" = $%d", errortext.Storable(c[1]))
 		}
 	}
 	if len(f.States) > 0 {
@@ -208,7 +208,7 @@ func (s Store) Act(ctx context.Context, id string, a Action) (changed Row, err e
 // change runs an operator's transaction.
 func (s Store) change(ctx context.Context, do func(context.Context, Tx, pgx.Tx) error) error {
 	box := outbox.New(s.DB).WithSchema(s.Schema)
-	return box.InTx(ctx, func(ctx context.Context, pgTx pgx.Tx) error {
+	return box.InTx(outbox.Apart(ctx), func(ctx context.Context, pgTx pgx.Tx) error {
 		tx, err := Open(box, pgTx)
 		if err != nil {
 			return err

@@ -9,10 +9,9 @@ import (
 // urls matches a URL. One in quotes, as net/http writes it, may hold spaces.
 var urls = regexp.MustCompile(`"[A-Za-z][A-Za-z0-9+.-]*://(?:[^"\\\n]|\\.)*"|[A-Za-z][A-Za-z0-9+.-]*://[^\s"<>]*[^\s"<>.,:;)'\x60]`)
 
-// Clean cuts each URL to its scheme and host, because its user, path and query may hold keys. It also replaces NUL and
-// invalid UTF-8, which Postgres refuses.
+// Clean cuts each URL to its scheme and host, because its user, path and query may hold keys. The result is [Storable].
 func Clean(text string) string {
-	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "\ufffd"), "\ufffd")
+	text = Storable(text)
 	if !strings.Contains(text, "://") {
 		return text
 	}
@@ -22,6 +21,11 @@ func Clean(text string) string {
 		}
 		return cut(match)
 	})
+}
+
+// Storable replaces NUL and invalid UTF-8, which Postgres refuses in any text.
+func Storable(text string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "\ufffd"), "\ufffd")
 }
 
 // Of returns the clean text of an error.

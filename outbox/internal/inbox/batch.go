@@ -192,8 +192,9 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			known = len(fresh) == 0
 			db.learnName(inbox)
 			if len(fresh) > 0 {
-				db.markRunning(ctx, t, notes[0].Subscription)
-				call.run(ctx, t, fresh[0], func() error { return fn(tx, t.AnyDriver(), fresh, run) })
+				call.run(ctx, t, fresh[0], func() error {
+					return db.whileRunning(ctx, t, tx, func() error { return fn(tx, t.AnyDriver(), fresh, run) })
+				})
 			}
 			done = call.failure == nil
 			return call.failure

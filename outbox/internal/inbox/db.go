@@ -151,8 +151,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			if !run.Takes(n.Event) {
 				log(readmodel.Superseded)
 			} else if first {
-				db.markRunning(ctx, t, n.Subscription)
-				call.run(ctx, t, n, func() error { return fn(tx) })
+				call.run(ctx, t, n, func() error {
+					return db.whileRunning(ctx, t, tx, func() error { return fn(tx) })
+				})
 			}
 			done = call.failure == nil
 			return call.failure
@@ -185,27 +186,6 @@ func (db *DB[Tx]) learnName(inbox string) {
 	if inbox != "" && inbox != db.Inbox() {
 		db.inbox.Store(new(inbox))
 	}
-}
-
-// markRunning records the transaction that the handler gets, for [HandlerOn] and [NoteWrite].
-func (db *DB[Tx]) markRunning(ctx context.Context, tx Transaction[Tx], subscription string) {
-	if c := acquired[Tx](ctx); c != nil {
-		c.running = tx
-		c.home = db.Home
-		c.wrote = &db.wrote
-		c.wroteKeyless = &db.wroteKeyless
-		c.subscription = subscription
-	}
-}
-
-// HandlerOn returns the subscription whose handler got ctx and a transaction on the database home, or "". It returns ""
-// for a context from [sibling.OwnTransaction].
-func HandlerOn(ctx context.Context, home any) (subscription string) {
-	c, ok := ctx.Value(connectionKey{}).(interface{ subscriptionOn(any) string })
-	if !ok || sibling.WantsOwnTransaction(ctx) {
-		return ""
-	}
-	return c.subscriptionOn(home)
 }
 
 // Failed wraps the error of inserting the note.
@@ -245,27 +225,11 @@ func (db *DB[Tx]) take(ctx context.Context) (Transaction[Tx], error) {
 // A connection is the result of [DB.Acquire].
 type connection[Tx any] struct {
 	tx      Transaction[Tx] // the open transaction; nil once the handler has taken it
-	running Transaction[Tx] // the transaction that the handler got
+	running atomic.Pointer[Running[Tx]]
 	err     error
 	turn    chan struct{}
 
-	home                any // of running
-	subscription        string
 	wrote, wroteKeyless *atomic.Bool
-}
-
-func (c *connection[Tx]) subscriptionOn(home any) string {
-	if c.home != home {
-		return ""
-	}
-	return c.subscription
-}
-
-func (c *connection[Tx]) given() anydriver.Conn {
-	if c.running == nil {
-		return nil
-	}
-	return c.running.AnyDriver()
 }
 
 // acquired returns the connection of the handler that got ctx, or nil.

@@ -139,7 +139,7 @@ func (db *DB[Tx]) noteToFence(ctx context.Context, n Note) error {
 	keys, _ := json.Marshal(n.keysToTry()) // strings always encode
 	args := []any{n.Subscription, n.Event.Consumer, n.Event.Type, string(keys), n.Event.ID, n.fenceKey(), strconv.Itoa(sibling.FenceOf(ctx).Generation)}
 	var turned bool
-	if err := anydriver.QueryRow(ctx, acquired[Tx](ctx).given(), db.Schema.SQL(query), args, &turned); err != nil {
+	if err := anydriver.QueryRow(ctx, acquired[Tx](ctx).running.Load().conn, db.Schema.SQL(query), args, &turned); err != nil {
 		return fmt.Errorf("outbox: record that OnExhausted has run; it must return the error of a failed statement, and leave tx open: %w", err)
 	}
 	if !turned {

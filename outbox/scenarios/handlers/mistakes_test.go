@@ -15,7 +15,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
@@ -196,22 +195,6 @@ func TestWriterIsWarnedOfATenantHeaderInAnotherCase(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	exec(t, env, `select mesh.write('mail', 'sql.`+e.Type+`', 'order', '1', '{}'::text, headers => '{"Tenant": "acme"}')`)
 	meshtest.Await(t, "the relay's warning", func() bool { return relay.Has("no tenant's webhook", "sql."+e.Type) })
-}
-
-func TestInTxInATransactionalHandlerWarnsOnlyInATestKitAndOnItsDatabase(t *testing.T) {
-	t.Parallel()
-	env, consumer := meshtest.New(t), fmt.Sprint("c", time.Now().UnixNano()) // a process warns once of each subscription
-	own, foreign, elsewhere := new(logtest.Log), new(logtest.Log), pgtest.Pool(t, meshtest.Migrate)
-	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
-		nothing := func(context.Context, pgx.Tx) error { return nil }
-		inKit := func(log *logtest.Log) context.Context { return (&advice.Test{Log: zerolog.New(log)}).Context(ctx) }
-		return errors.Join(outbox.New(env.Pool).InTx(zerolog.New(foreign).WithContext(ctx), nothing), outbox.New(elsewhere).InTx(inKit(foreign), nothing), outbox.New(env.Pool).InTx(inKit(own), nothing))
-	}))
-	env.Relay(outbox.RelayConfig{})
-	env.AwaitStatus(env.Write(meshtest.Event(consumer))[0].Row.ID, outbox.StatusDispatched)
-	if !own.Has("use the handler's tx", consumer) || foreign.String() != "" {
-		t.Errorf("the logs are %q and %q", own, foreign)
-	}
 }
 
 func TestDebounceKeepsTenantsApart(t *testing.T) {
