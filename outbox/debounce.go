@@ -130,6 +130,7 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 	}
 	w.Replaced = w.Row.ID != e.ID
 	w.Row.UpdatedAt = w.Row.CreatedAt
+	w.Row.Time = defaultTime(w.Row)
 	return w, nil
 }
 

@@ -15,7 +15,7 @@ import (
 // hexColumns is rowColumns with times and payload in hex, for [scanHexColumns].
 var hexColumns = func() string {
 	pairs := []string{"o.payload", "encode(o.payload, 'hex')"}
-	for _, column := range []string{"coalesce(o.occurred_at, o.created_at)", "o.next_retry_at", "o.locked_at", "o.started_at",
+	for _, column := range []string{timeColumn, "o.next_retry_at", "o.locked_at", "o.started_at",
 		"o.created_at", "o.updated_at", "o.published_at", "o.settled_at"} {
 		pairs = append(pairs, column, store.HexTimes(column))
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 
@@ -217,9 +218,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		if isScheduled(row.Event) {
 			row.Status = StatusScheduled
 		}
-		if row.Time.IsZero() {
-			row.Time = created
-		}
+		row.Time = defaultTime(row)
 		written[i] = Written{Row: row}
 		return nil
 	})
@@ -230,6 +229,17 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		return nil, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}
 	return written, nil
+}
+
+// defaultTime returns the Time of an event that was just written, as timeColumn would read it.
+func defaultTime(r Row) time.Time {
+	switch {
+	case !r.Time.IsZero():
+		return r.Time
+	case r.Status == StatusScheduled:
+		return r.NotBefore.Truncate(time.Microsecond)
+	}
+	return r.CreatedAt
 }
 
 // jsonText is a list of valid UTF-8 strings as JSON.

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -125,7 +126,7 @@ func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, 
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return err
 		}
-		skipped, err := tx.Exec(ctx, o.schema().SQL(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount, r.next.ErrorCode, store.CleanText(r.next.ErrorMessage))
+		skipped, err := tx.Exec(ctx, o.schema().SQL(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount, r.next.ErrorCode, errortext.Storable(r.next.ErrorMessage))
 		if err != nil {
 			return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
 		}

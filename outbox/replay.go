@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/obs/measure"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
@@ -166,7 +167,7 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 		statuses[i], tracked[i] = statusOf(r)
 		if r.ErrorCode != "" {
 			codes[i] = &r.ErrorCode
-			messages[i] = new(store.CleanText(r.ErrorMessage))
+			messages[i] = new(errortext.Storable(r.ErrorMessage))
 		}
 		if !r.NextRetryAt.IsZero() {
 			retryIn[i] = new(measure.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // send a duration, because the record's times come from another clock

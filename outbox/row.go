@@ -61,11 +61,14 @@ type Attempt struct {
 	ErrorMessage string
 }
 
+// timeColumn is an event's Time. The next_retry_at of a scheduled event is its due time; see [scheduledRows].
+const timeColumn = `coalesce(o.occurred_at, case when o.status = 'scheduled' then o.next_retry_at end, o.created_at)`
+
 const rowColumns = `o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''),
 	o.payload, o.content_type, o.headers, o.trace_id, o.max_retries, o.status, o.generation, o.attempt, o.retry_count, o.next_retry_at,
 	coalesce(o.error_code, ''), coalesce(o.error_message, ''), coalesce(o.locked_by, ''), o.locked_at, o.started_at,
 	coalesce(o.duration_ms, 0), coalesce(o.stream_seq, 0), coalesce(o.duplicate_of, ''), ` + unownedColumn + `,
-	coalesce(o.occurred_at, o.created_at), o.created_at, o.updated_at, o.published_at, o.settled_at`
+	` + timeColumn + `, o.created_at, o.updated_at, o.published_at, o.settled_at`
 
 func scanRow(row pgx.CollectableRow) (Row, error)    { return scanColumns(row.Scan) }
 func scanHexRow(row pgx.CollectableRow) (Row, error) { return scanHexColumns(row.Scan) }

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -86,7 +87,7 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 	for _, field := range [][2]string{{"id", f.ID}, {"consumer", f.Consumer}, {"event_type", f.Type}, {"aggregate_type", f.AggregateType},
 		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}, {"trace_id", f.TraceID}, {tenant.OfSQL("headers"), f.Tenant}} {
 		if field[1] != "" {
-			c.add(field[0]+" = $%d", store.CleanText(field[1]))
+			c.add(field[0]+" = $%d", errortext.Storable(field[1]))
 		}
 	}
 	if f.Among != nil {
@@ -169,7 +170,7 @@ func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privi
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
-	name := []any{id, store.CleanText(idOrKey), store.CleanText(callerTenant)}
+	name := []any{id, errortext.Storable(idOrKey), errortext.Storable(callerTenant)}
 	changed, err := s.changeIn(ctx, db, "{{schema}}.scheduled", privilege, statement, append(name, args...))
 	if err != nil || changed {
 		return err

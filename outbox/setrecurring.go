@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"jetmesh/internal/recurring"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -52,7 +53,7 @@ func (c Client[Tx]) RemoveRecurring(ctx context.Context, tx Tx, name string) (re
 	inbox.NoteWrite(ctx)
 	err = recurring.CheckName(name)
 	if err == nil {
-		removed, err = recurring.Unset(ctx, conn, c.schema, name, store.CleanText(c.headers.Tenant(ctx)))
+		removed, err = recurring.Unset(ctx, conn, c.schema, name, errortext.Storable(c.headers.Tenant(ctx)))
 	}
 	if err != nil {
 		return false, fmt.Errorf("outbox: remove recurring event %.128q: %w", name, c.schema.explainMissing(err))

@@ -88,7 +88,7 @@ func storedText(err error) string { return truncateText(errortext.Of(err)) }
 
 // truncateText makes text safe to store: at most maxTextBytes bytes of valid UTF-8, without NUL.
 func truncateText(text string) string {
-	text = strings.ReplaceAll(text, "\x00", "")
+	text = errortext.Storable(text)
 	if len(text) > maxTextBytes {
 		text = text[:maxTextBytes]
 	}

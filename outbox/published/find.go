@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/tenant"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -70,7 +71,7 @@ func (l Log) FindByPayload(ctx context.Context, q Query, match func(*mesh.Event)
 		return Page{}, &mesh.FieldError{Field: "aggregateType", Reason: "needs aggregateId: add it, or filter by event type"}
 	}
 	for _, text := range []string{q.Type, q.AggregateType, q.AggregateID, q.IdempotencyKey, q.TraceID, q.Tenant} {
-		if store.CleanText(text) != text { // Postgres would refuse such text, and no event contains it
+		if errortext.Storable(text) != text { // Postgres would refuse such text, and no event contains it
 			return Page{}, nil
 		}
 	}

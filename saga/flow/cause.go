@@ -40,7 +40,7 @@ func lastingCause(ctx context.Context, aggregateID string, now time.Time) (cause
 		asker, _, _ := strings.Cut(key, "/")
 		return key + " " + lineage.Header(ctx, flowstate.HeaderOp), flowstate.TimeOfID(asker)
 	}
-	// The id comes first, because a scheduled event gets a new Time if a restore makes it due again.
+	// The id comes first, because a debounced or rescheduled event can have another Time after a restore.
 	if at := flowstate.TimeOfID(origin.ID); flowstate.CanDerive(at, now) {
 		return origin.ID, at
 	}

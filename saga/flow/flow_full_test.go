@@ -205,7 +205,7 @@ func TestParticipantRepliesLater(t *testing.T) {
 	w.await("A", "done")
 	w.await("B", "undone")
 	w.wantEffects("A", "done(late)")
-	w.wantEffects("B", "undone(charge: no)")
+	w.wantEffects("B", "undone(charge: no\ufffd)")
 }
 
 func TestDuplicateLateAndForeignRepliesChangeNothing(t *testing.T) {

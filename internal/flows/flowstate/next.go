@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/internal/text/clip"
+	"jetmesh/internal/text/errortext"
 )
 
 const (
@@ -206,5 +206,5 @@ func (t *transition) log(e Entry) {
 
 // clean shortens a text, and removes what Postgres cannot store.
 func clean(text string) string {
-	return clip.Text(strings.ReplaceAll(text, "\x00", ""), maxText)
+	return clip.Text(errortext.Storable(text), maxText)
 }

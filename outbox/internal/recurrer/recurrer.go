@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/outbox/internal/progress"
 	"jetmesh/outbox/internal/store"
 )
@@ -108,7 +109,7 @@ type dueSchedule struct {
 func (d *dueSchedule) plan(source string, previous progress.Event, applied AppliedOutcomes) (events []recurring.Event) {
 	times, err := d.timing.Parse()
 	if err != nil {
-		d.Problem = store.CleanText(strings.TrimPrefix(err.Error(), "mesh: "))
+		d.Problem = errortext.Storable(strings.TrimPrefix(err.Error(), "mesh: "))
 		return nil
 	}
 	times, first := times.Continue(d.former, d.since, d.first)

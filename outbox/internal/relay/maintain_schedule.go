@@ -121,7 +121,7 @@ begin
 		perform set_config('lock_timeout', case try when 1 then '10' else '1' end, true);
 		begin
 			insert into {{schema}}.outbox (` + store.WrittenColumns + `)
-			select ` + store.WrittenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + selectKeyConflicts + `)
+			select ` + store.DueColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + selectKeyConflicts + `)
 			order by not_before, write_order, id on conflict do nothing;
 			copied := copied || part;
 			due := due[size + 1:];

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -188,7 +189,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	var preSessionSuccesses []string // successes of messages from before this session, which NATS may have lost since
 	total := 0
 	for _, a := range got {
-		instance := store.CleanText(a.batch.Instance)
+		instance := errortext.Storable(a.batch.Instance)
 		for i := range a.batch.Outcomes {
 			o := &a.batch.Outcomes[i]
 			if why := checkOutcome(o); why != nil {

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/obs/measure"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -89,7 +90,7 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.codes[at] = nil
 	c.messages[at] = nil
 	if !o.Succeeded() {
-		code, message := store.CleanText(o.Code), store.CleanText(o.Message)
+		code, message := errortext.Storable(o.Code), errortext.Storable(o.Message)
 		c.codes[at] = &code
 		c.messages[at] = &message
 		if !o.Exhausted {
@@ -109,7 +110,7 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.streamSeqs[at] = int64(o.StreamSeq)
 	c.published[at] = o.PublishedAt
 	c.postponed[at] = o.Postponed
-	c.waits[at] = store.CleanText(string(o.Wait))
+	c.waits[at] = errortext.Storable(string(o.Wait))
 }
 
 // supersededBy reports whether o supersedes the outcome at index at.
@@ -196,8 +197,8 @@ func (c *attemptColumns) add(o *wire.Outcome, instance string) {
 	c.instances = append(c.instances, instance)
 	c.started = append(c.started, o.StartedAt)
 	c.durations = append(c.durations, measure.Milliseconds(o.Duration))
-	c.codes = append(c.codes, store.CleanText(o.Code))
-	c.messages = append(c.messages, store.CleanText(o.Message))
+	c.codes = append(c.codes, errortext.Storable(o.Code))
+	c.messages = append(c.messages, errortext.Storable(o.Message))
 }
 
 // addEarlier adds an earlier failed attempt that an outcome carries.
@@ -205,7 +206,7 @@ func (c *attemptColumns) addEarlier(eventID string, a *mesh.Attempt) {
 	c.add(&wire.Outcome{
 		EventID: eventID, Generation: a.Generation, Attempt: a.Number, Code: a.ErrorCode, Message: a.ErrorMessage,
 		StartedAt: a.StartedAt, Duration: a.Duration,
-	}, store.CleanText(a.Instance))
+	}, errortext.Storable(a.Instance))
 }
 
 func (c *attemptColumns) args() []any {

@@ -5,6 +5,7 @@ import (
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/text/errortext"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -42,10 +43,10 @@ func (w waitReports) args() []any {
 		ids = append(ids, id)
 		generations = append(generations, o.Working.Generation)
 		attempts = append(attempts, o.Working.WaitsFor)
-		kinds = append(kinds, store.CleanText(string(o.Wait)))
+		kinds = append(kinds, errortext.Storable(string(o.Wait)))
 		since = append(since, o.StartedAt)
-		codes = append(codes, store.CleanText(o.Code))
-		messages = append(messages, store.CleanText(o.Message))
+		codes = append(codes, errortext.Storable(o.Code))
+		messages = append(messages, errortext.Storable(o.Message))
 	}
 	return []any{store.UUIDs(ids), generations, attempts, kinds, since, codes, messages}
 }

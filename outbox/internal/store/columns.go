@@ -11,6 +11,12 @@ import (
 
 const WrittenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
+// DueTime is the time of a scheduled event that is due. The default is not stored earlier, because not_before can change.
+const DueTime = `coalesce(occurred_at, not_before)`
+
+// DueColumns are the [WrittenColumns] of a scheduled event that is due.
+var DueColumns = strings.Replace(WrittenColumns, "occurred_at", DueTime, 1)
+
 // SetMaxRetries sets an event's MaxRetries from column max_retries, which is null if the subscription's limit applies.
 func SetMaxRetries(e *mesh.Event, column *int) {
 	switch {
@@ -124,10 +130,4 @@ func setPlainHeaders(e *mesh.Event, text string) bool {
 	e.TraceParent = parent
 	e.TraceState = state
 	return true
-}
-
-// CleanText replaces NUL and invalid UTF-8, which a text column rejects. One such error message must not block a whole
-// batch of outcomes.
-func CleanText(s string) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", "\uFFFD"), "\uFFFD")
 }

@@ -86,7 +86,7 @@ entered as (
 	insert into {{schema}}.topic_event (id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers,
 		trace_id, max_retries, occurred_at)
 	select case when id_held is null then id else gen_random_uuid() end, event_type, aggregate_type, aggregate_id,
-		case when key_held is null then idempotency_key else digest end, payload, content_type, headers, trace_id, max_retries, occurred_at
+		case when key_held is null then idempotency_key else digest end, payload, content_type, headers, trace_id, max_retries, ` + store.DueTime + `
 	from entering order by not_before, write_order
 )
 select (select count(*) from due), count(*), coalesce(min(id::text), '') from entering where not key_held`

@@ -1,0 +1,20 @@
+package outboxtest_test
+
+import (
+	"testing"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/outboxtest"
+)
+
+func TestAdvanceMakesNoEventLate(t *testing.T) {
+	t.Parallel()
+	env, began := outboxtest.New(t, outboxtest.Config{}), time.Now()
+	id := env.Write(mesh.Event{Consumer: "mail", Type: "due", NotBefore: began.Add(time.Hour)})
+	env.Advance(72 * time.Hour)
+	env.Settle()
+	if at := env.Event(id).Time; at.Before(began) {
+		t.Errorf("the event's Time is %s, before the test began", at)
+	}
+}
