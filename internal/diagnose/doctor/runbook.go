@@ -82,7 +82,7 @@ var descriptions = []struct {
 		{"streams.state", "docs/operating/runbook.md#a-full-stream",
 			"A stream is 80 % full (warning) or 90 % full (error)."},
 		{"streams.replicas", "",
-			"A NATS server of the cluster is offline, has been silent for 5 s, or is 10,000 operations behind. Bring the server back, and stop no other server until it has caught up."},
+			"A NATS server of the cluster is offline, has been silent for 5 s, or is 10,000 operations behind. Bring the server back, and stop no other server until it has caught up. Or a stream in a cluster has fewer than three replicas: run `jetmesh setup`."},
 		{"streams.writes", "docs/operating/runbook.md#the-disk-of-nats-was-full",
 			"A stream refuses all writes, as it does after the disk was full."},
 		{"admin.backup", "docs/operating/runbook.md#a-lost-nats-store",
