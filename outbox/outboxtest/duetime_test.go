@@ -14,7 +14,7 @@ func TestAdvanceMakesNoEventLate(t *testing.T) {
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "due", NotBefore: began.Add(time.Hour)})
 	env.Advance(72 * time.Hour)
 	env.Settle()
-	if at := env.Event(id).Time; at.Before(began) {
-		t.Errorf("the event's Time is %s, before the test began", at)
+	if row, _ := env.Event(id); row.Time.Before(began) {
+		t.Errorf("the event's Time is %s, before the test began", row.Time)
 	}
 }

@@ -55,7 +55,7 @@ func TestTimeDefaultsToTheDueTime(t *testing.T) {
 
 	got := make(chan mesh.Event, len(want))
 	topic := mesh.Topic[struct{}]{Type: "reminder.due", AggregateType: "way"}
-	env.Handle(mesh.Handle(topic.For("mail"), func(_ context.Context, d mesh.Delivery[struct{}]) error {
+	env.Handle(mesh.Handle(topic.Subscriber("mail", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[struct{}]) error {
 		got <- d.Event
 		return nil
 	}))

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -191,4 +192,13 @@ func TestStreamsOfTwoServersKeepOneReplicaAndSayWhy(t *testing.T) {
 	createAsOldRelease(t, c)
 	c.expect(t, exitOK, "14 streams lack replicas, so the loss of one server can stop all events: each replica needs a server", "topology", "apply")
 	requireReplicas(t, c.mesh(t, mesh.RoleAdmin, mesh.Config{}), 1)
+}
+
+func TestCopyToAClusterHasThreeReplicas(t *testing.T) {
+	t.Parallel()
+	cluster, _, env := clusterOfThree(t)
+	from := natstest.Child(t).URL()
+	companyNATS{login: func(mesh.Role) (string, string) { return from, "" }}.expect(t, exitOK, "created MESH_EVENTS", "topology", "apply", smallStreams)
+	clitest.ExpectCopy(t, exitOK, "the copy is complete", from, cluster.URL())
+	requireReplicas(t, env.NewMesh(), 3)
 }
