@@ -78,7 +78,7 @@ func init() {
 	features = []*feature{
 		&basics, &defaultSettings, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
-		&fairness, &outages, &headers, &laggards, &versions, &restores, &clashes, &exhaustions, &sharedPayloads, &adoption, &nights,
+		&fairness, &outages, &headers, &laggards, &versions, &restores, &clashes, &exhaustions, &sharedPayloads, &adoption, &nights, &bindings, &ownerHooks,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &fullStreams, &postgresRestarts, &refusals, &clocks, &lasting, &consumerLimits,
 	}
 }

@@ -37,11 +37,11 @@ func startFlow(w *world, l line) bool {
 		}
 		switch pool := w.databases[0].pool; version["field"] {
 		case "cents":
-			err = shipping[shipment](pool, version).Start(ctx, tx, r.order, data)
+			err = shipping[shipment](w, pool, version).Start(ctx, tx, r.order, data)
 		case "mills":
-			err = shipping[mills](pool, version).Start(ctx, tx, r.order, inMills(data))
+			err = shipping[mills](w, pool, version).Start(ctx, tx, r.order, inMills(data))
 		default:
-			err = shipping[renamed](pool, version).Start(ctx, tx, r.order, renamed(data))
+			err = shipping[renamed](w, pool, version).Start(ctx, tx, r.order, renamed(data))
 		}
 		exists = errors.Is(err, flow.ErrExists)
 		if exists {
@@ -66,7 +66,7 @@ func cancelFlow(w *world, l line) bool {
 	var mark string
 	var answer error
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
-		answer = shipping[shipment](w.databases[0].pool, w.settings).Cancel(ctx, tx, state.flows[i].order, "the customer cancels")
+		answer = shipping[shipment](w, w.databases[0].pool, w.settings).Cancel(ctx, tx, state.flows[i].order, "the customer cancels")
 		switch {
 		case errors.Is(answer, flow.ErrNotFound):
 			return nil
@@ -92,7 +92,7 @@ func extendNap(w *world, l line) bool {
 	if i < 0 || w.settings["field"] != "cents" {
 		return false
 	}
-	runner, order := shipping[shipment](w.databases[0].pool, w.settings), state.flows[i].order
+	runner, order := shipping[shipment](w, w.databases[0].pool, w.settings), state.flows[i].order
 	var moved flow.Flow[shipment]
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
 		// A refusal, such as of a flow that has ended, leaves the transaction usable.

@@ -67,6 +67,12 @@ func checkFlows(w *world, f *facts) {
 			f.expect("flagged", "flow", "%s is %s with the problem %q, for no reason in the history: %s", r.mark, shown[i].State, shown[i].Problem, shown[i].Error)
 			flagged = flagged && w.phase == healed // after the repair, such a flag excuses no wrong books
 		}
+		if i >= 0 && shown[i].Problem == "code_failed" {
+			limited := f.hasRunOtherThan("defaults", "yes") || time.Since(r.began) > defaultRetryFor
+			if w.checks("retry-for", limited, r.mark) && shown[i].State == client.FlowDead {
+				w.fail("retry-for", "flow", "%s is dead within its runner's RetryFor: %s", r.mark, shown[i].Error)
+			}
+		}
 		switch {
 		case r.committed.IsZero():
 			if len(f.effectsOf("stock", r.mark)) > 0 {
@@ -111,6 +117,8 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 		return waited && unrepaired
 	case "no_return":
 		return (r.script == "unbilled" || waited) && unrepaired
+	case "code_failed":
+		return r.script == "unrecorded" && unrepaired || meddled
 	case "data_changed":
 		return (r.field != "cents" || f.hasRunOtherThan("field", "cents")) && unrepaired
 	case "newer_data":

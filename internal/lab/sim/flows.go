@@ -34,7 +34,7 @@ var flows = feature{
 		"gateway": "no yes yes yes", // the flow first charges a card
 	},
 	ops: []op{
-		{"flow {new} order={order} script={||decline|later|later|fail|keep|free|nap|unbilled} card={|lost|lost|mute|slow|declined} lag={|||5s|90s} tx={tx} by={|canary}", 6, startFlow},
+		{"flow {new} order={order} script={||decline|later|later|fail|keep|free|nap|unbilled|unrecorded} card={|lost|lost|mute|slow|declined} lag={|||5s|90s} tx={tx} by={|canary}", 6, startFlow},
 		{"cancel-flow {mark} tx={tx}", 2, cancelFlow},
 		{"extend-nap {mark} tx={tx}", 1, extendNap},
 		{"mislay {order} in={outbox}", 1, mislay},
@@ -54,7 +54,7 @@ var flows = feature{
 	},
 	situations: []situation{
 		{name: "asking", lines: "flow {new} order={order} script=later; until {mark} paid"},
-		{name: "awaiting", lines: "flow {new} order={order} script={||nap|unbilled} by={|canary}; until {mark} paid; wait 300ms"},
+		{name: "awaiting", lines: "flow {new} order={order} script={||nap|unbilled|unrecorded} by={|canary}; until {mark} paid; wait 300ms"},
 		{name: "undoing", lines: "flow {new} order={order} script={keep|keep|}; until {mark} paid; cancel-flow {mark}; wait {10ms|300ms}"},
 		{name: "charging", lines: "flow {new} order={order} card={lost|mute|slow}; wait {300ms|3s}"},
 		{name: "unheard", lines: "pause flow-ship; wait 2s; flow {new} order={order}; wait 1s; ...; resume flow-ship"},
@@ -83,7 +83,7 @@ var flows = feature{
 		api := w.admin(w.databases[0])
 		list, _ := all(api.Flows(call())) // the next round tries again
 		for _, f := range list {
-			if f.State == client.FlowDead || f.Problem == "newer_data" {
+			if f.State == client.FlowDead || f.Problem == "newer_data" || f.Problem == "code_failed" {
 				_, _ = api.RetryFlow(call(), f.Id, client.Action{})
 			}
 		}
@@ -140,7 +140,7 @@ var (
 )
 
 // shipping returns the runner of the flow, whose ends leave effects.
-func shipping[S flowData](pool *pgxpool.Pool, settings settings) flow.Runner[S, pgx.Tx] {
+func shipping[S flowData](w *world, pool *pgxpool.Pool, settings settings) flow.Runner[S, pgx.Tx] {
 	request := inCents[S]
 	r := flow.New(outbox.New(pool), flow.Definition[S]{Name: "ship", AggregateType: "order", MaxAttempts: unlessDefaults(settings, maxAttempts), Retention: time.Minute, Steps: []flow.Step[S]{
 		flow.Ask(reserve, request).Within(stepWithin).Undo(release).UndoWithin(stepWithin),
@@ -188,6 +188,9 @@ func shipping[S flowData](pool *pgxpool.Pool, settings settings) flow.Runner[S, 
 		}
 	}
 	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[S]) error {
+		if shipment(f.Data).Script == "unrecorded" && !w.mended.Load() {
+			return errScript
+		}
 		return addEffect(ctx, tx, "done", shipment(f.Data).Mark, false, 1, time.Now())
 	}
 	r.Undone = func(ctx context.Context, tx pgx.Tx, f flow.Flow[S]) error {
@@ -208,7 +211,7 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 		return addEffect(ctx, tx, account, s.Mark, false, amount, time.Now())
 	}
 	subs := []mesh.Subscription{
-		shipping[shipment](i.pools[w.databases[0]], i.settings).Subscription(),
+		shipping[shipment](w, i.pools[w.databases[0]], i.settings).Subscription(),
 		flow.Handle(box, reserve, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[shipment]) (flow.None, error) {
 			return flow.None{}, book(ctx, tx, "stock", d.Data, 1)
 		}),
@@ -244,9 +247,9 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 	}
 	switch i.settings["field"] {
 	case "amount", "converted":
-		subs[0] = shipping[renamed](i.pools[w.databases[0]], i.settings).Subscription()
+		subs[0] = shipping[renamed](w, i.pools[w.databases[0]], i.settings).Subscription()
 	case "mills":
-		subs[0] = shipping[mills](i.pools[w.databases[0]], i.settings).Subscription()
+		subs[0] = shipping[mills](w, i.pools[w.databases[0]], i.settings).Subscription()
 	}
 	if i.settings["gateway"] == "yes" {
 		subs = append(subs, cardSubscriptions(w, box)...)

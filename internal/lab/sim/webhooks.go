@@ -171,6 +171,12 @@ func (w *world) receive(conn net.Conn) {
 		if err != nil {
 			return
 		}
+		if r.URL.Path == courierPath {
+			if stateOf[courierState](w).answer().Write(conn) != nil {
+				return
+			}
+			continue
+		}
 		check(json.Unmarshal(body, &d.Data))
 		if d.Data.Script == "panic" || postpones(d.Data.Script) { // a receiver can do neither
 			d.Data.Script = "flaky"

@@ -37,6 +37,7 @@ type world struct {
 	states    sync.Map // see stateOf
 
 	restorable *database // has no admin server, and is not among databases; nil without the feature restores
+	further    *database // likewise, of the feature bindings
 
 	events  []*event
 	readers []*reader
@@ -118,12 +119,9 @@ func (w *world) database(name string) *database {
 	return w.databases[max(slices.IndexFunc(w.databases, func(db *database) bool { return db.name == name }), 0)]
 }
 
-// allDatabases includes the one without an admin server.
+// allDatabases includes those without an admin server.
 func (w *world) allDatabases() []*database {
-	if w.restorable == nil {
-		return w.databases
-	}
-	return append(slices.Clone(w.databases), w.restorable)
+	return filter(append(slices.Clone(w.databases), w.restorable, w.further), func(db *database) bool { return db != nil })
 }
 
 // clock shows a time as the seconds since the run began.
