@@ -6,6 +6,13 @@ import (
 	"jetmesh/mesh"
 )
 
+// A Quote had only Cents at first.
+type Quote struct {
+	Cents    int64  `json:"cents"`
+	Coupon   string `json:"coupon,omitempty"` // "" in older events
+	Shipping *int64 `json:"shipping"`         // nil in older events, 0 if it is free
+}
+
 // A Total has the amount with tax. [Order] has it without.
 type Total struct {
 	Cents int64 `json:"cents"`

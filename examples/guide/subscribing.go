@@ -39,3 +39,12 @@ func Confirmations(mailer Mailer) mesh.Subscription {
 			return mailer.Send(ctx, d.PublishedID(), d.Data.Customer, "Thank you for order "+d.Data.ID)
 		})
 }
+
+var RenewalDue = mesh.Topic[Order]{Type: "renewal.due", AggregateType: "order"}
+
+func Renewals(box outbox.Client[pgx.Tx]) mesh.Subscription {
+	return outbox.Handle(box, RenewalDue.Subscriber("renewals", mesh.FromNow),
+		func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Order]) error {
+			return PlaceOrder(outbox.Join(ctx), box, d.Data)
+		})
+}

@@ -19,7 +19,7 @@ func TestMailIsExhaustedWhileItsServerIsDown(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
 	env.Handle(Mail(func(Ticket) error { return errors.New("connection refused") }))
-	id := env.Write(mesh.Event{Consumer: "mail", Type: "ticket.sold", Payload: []byte(`{"seat":"A1"}`)})
+	id := env.Write(mesh.Event{Consumer: "mail", Type: "ticket.sold", Payload: []byte(`{"seat":"A1","buyer":"ada"}`)})
 	env.Settle()
 	env.RequireExhausted(id, "connection refused")
 }
