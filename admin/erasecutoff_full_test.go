@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 // kindsOfWork make unfinished work for the order O-1.
@@ -19,6 +20,8 @@ var kindsOfWork = map[string]string{
 	"scheduled":         `select mesh.schedule('2199-01-01', 'orders', 'order.paid', 'order', 'O-1', '"secret"'::json)`,
 	"published":         `select mesh.publish('order.paid', 'order', 'O-1', '"secret"'::json)`,
 	"scheduled publish": `select mesh.publish('order.paid', 'order', 'O-1', '"secret"'::json, not_before => '2199-01-01')`,
+	"debounced":         `select mesh.debounce('1 hour', 'orders', 'order.paid', 'order', 'O-1', '"secret"'::json)`,
+	"debounced publish": `select mesh.debounce('1 hour', null, 'order.paid', 'order', 'O-1', '"secret"'::json)`,
 	"recurring":         `select mesh.recur('bill', 'orders', 'order.billed', 'order', 'O-1', '"secret"'::json, every => '1 day')`,
 }
 
@@ -58,6 +61,9 @@ func TestErasureJobSkipsNoWorkFromAfterItsRequest(t *testing.T) {
 			t.Parallel()
 			o := newJobsOutbox(t, meshtest.New(t))
 			o.pending()
+			if strings.HasPrefix(kind, "debounced") { // the newer write replaces this one
+				o.exec(strings.Replace(statement, "secret", "older", 1))
+			}
 			early := o.askToErase()
 			o.exec(statement)
 			o.work()
@@ -120,4 +126,23 @@ func TestErasureJobGoesOnIfNoNewerWorkWaits(t *testing.T) {
 			o.expectSecrets(0)
 		})
 	}
+}
+
+func TestErasureJobSkipsOlderEventsThatFallDueMeanwhile(t *testing.T) {
+	t.Parallel()
+	o := newJobsOutbox(t, meshtest.New(t))
+	for _, kind := range []string{"scheduled", "scheduled publish", "debounced", "debounced publish"} {
+		o.exec(kindsOfWork[kind])
+	}
+	id := o.askToErase()
+	o.exec(`update mesh.scheduled set not_before = now(); update mesh.topic_scheduled set not_before = now()`)
+	_, stop := o.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to move the events", func() (moved bool) {
+		const none = `select not exists (select from mesh.scheduled union all select from mesh.topic_scheduled)`
+		return o.Pool.QueryRow(t.Context(), none).Scan(&moved) == nil && moved
+	})
+	stop()
+	o.work()
+	o.expect(id, client.JobResultComplete)
+	o.expectSecrets(0)
 }
