@@ -34,7 +34,7 @@ func writeBySaga(t *testing.T, env *meshtest.Env, e mesh.Event) (event, by strin
 		Forward:    func(_ context.Context, k saga.Key, _ *order, _ reserveStock) (int, error) { return 1, nil },
 		Compensate: func(context.Context, saga.Key, reserveStock, *int) error { return nil },
 	})
-	x, err := saga.New(saga.Config{Pool: env.Pool, Registry: reg, Durable: true})
+	x, err := saga.New(saga.Config{Pool: env.Pool, Registry: reg})
 	if err != nil {
 		t.Fatal(err)
 	}

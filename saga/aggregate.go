@@ -83,7 +83,7 @@ type Work[A Aggregate] struct {
 	// ID is an idempotency key, such as the Idempotency-Key header of an HTTP request: the work runs at most once. If
 	// the service has already executed a work with this Name and ID, no callback runs, and the error is nil (the first
 	// execution committed), [ErrInProgress] or a [*RepeatedError]. A work that failed before it called any action runs
-	// again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; needs Config.Durable.
+	// again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; not with Config.InMemory.
 	//
 	// In a [Unit], the ID is stored under the first Name, so add the work with the ID first.
 	ID string

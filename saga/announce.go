@@ -54,8 +54,8 @@ func (r *Relay) keepAnnouncing(ctx context.Context) {
 	}
 }
 
-// Check reports whether a durable executor can finish its sagas after a crash: its log must be in the database of its
-// transactions, and a relay with its actions must run in some process ([ErrNoRelay]). It suits a readiness probe.
+// Check reports whether a durable executor is set up fully: its log must be in the database of its transactions, and a
+// relay with its actions must run in some process ([ErrNoRelay]). It suits a readiness probe.
 func (x *Executor) Check(ctx context.Context) error {
 	return errors.Join(x.checkDatabase(ctx), x.checkRelay(ctx))
 }
@@ -77,24 +77,15 @@ func (x *Executor) checkRelay(ctx context.Context) error {
 	return nil
 }
 
-// warnWithoutRelay logs a warning if no relay is running, and adds that fact to a CompensationError. It runs after the
-// saga rather than before, so that a relay that was just started has had time to announce itself.
-func (x *Executor) warnWithoutRelay(ctx context.Context, result error) {
-	left, waits := result.(*CompensationError)
-	due := x.relayCheckThrottle.allow(relayCheckInterval)
-	if !due && !waits {
+// warnWithoutRelay runs after a saga rather than before, so that a relay that was just started has had time to announce
+// itself.
+func (x *Executor) warnWithoutRelay(ctx context.Context) {
+	if advice.InTest(ctx) || !x.relayCheckThrottle.allow(relayCheckInterval) { // a test kit runs the relay only while it settles
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayCheckTimeout)
 	defer cancel()
-	err := x.checkRelay(ctx)
-	if !errors.Is(err, ErrNoRelay) {
-		return
-	}
-	if waits {
-		left.noRelay = true
-	}
-	if due && !advice.InTest(ctx) { // a test kit runs the relay only while it settles
-		advice.MissingSagaRelay.Warn(&x.cfg.Logger).Err(err).Msg("no saga relay is running; sagas will not be undone after a crash")
+	if err := x.checkRelay(ctx); errors.Is(err, ErrNoRelay) {
+		advice.MissingSagaRelay.Warn(&x.cfg.Logger).Err(err).Msg("no saga relay is running; old sagas are not purged")
 	}
 }

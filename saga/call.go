@@ -46,8 +46,6 @@ type caller struct {
 	code    string // the action's code as stored, with the service prefix
 	metrics metrics
 	logger  *zerolog.Logger
-
-	nameTimeouts bool
 }
 
 // call runs fn and waits for it. It abandons fn callGrace after the timeout expires or interrupt is closed. If an
@@ -79,7 +77,7 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 			}
 		}()
 		r.answer, r.err = fn(ctx)
-		if c.nameTimeouts && r.err != nil && !time.Now().Before(deadline) {
+		if r.err != nil && !time.Now().Before(deadline) {
 			r.err = fmt.Errorf("%s of action %q ran into its Timeout of %v: %w", cb.name, c.code, cb.timeout, r.err)
 		}
 	}()
@@ -102,11 +100,7 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 	c.metrics.givenUp.WithLabelValues(c.code).Inc()
 	close(left)
 	c.withStepFields(c.logger.Warn()).Str("call", cb.name).Msg("a saga action ignores its context; the call was given up")
-	setting := "timeout"
-	if c.nameTimeouts {
-		setting = "Timeout of"
-	}
-	return callResult{err: fmt.Errorf("%s of action %q (%s %v) %w: %w", cb.name, c.code, setting, cb.timeout, ErrGivenUp, context.Cause(ctx))}
+	return callResult{err: fmt.Errorf("%s of action %q (Timeout of %v) %w: %w", cb.name, c.code, cb.timeout, ErrGivenUp, context.Cause(ctx))}
 }
 
 func (c caller) withStepFields(e *zerolog.Event) *zerolog.Event {

@@ -25,8 +25,6 @@ import (
 	"jetmesh/saga"
 )
 
-var defaults07 = mesh.Defaults{Tenant: "tenant"}
-
 func quietExecutor(t *testing.T, cfg saga.Config) *saga.Executor {
 	t.Helper()
 	cfg.Logger = zerolog.Nop()
@@ -51,57 +49,62 @@ func payWithoutID(ctx context.Context, x *saga.Executor) error {
 	})
 }
 
-func TestDefaultsMakeAnExecutorWithAPoolDurable(t *testing.T) {
+func TestExecutorIsDurableUnlessInMemory(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	for name, c := range map[string]struct {
 		cfg     saga.Config
 		durable bool
 	}{
-		"no defaults": {saga.Config{Pool: pool}, false},
-		"pool":        {saga.Config{Defaults: defaults07, Pool: pool}, true},
-		"no pool":     {saga.Config{Defaults: defaults07, Transactor: withoutDatabase{}}, false},
+		"pool":                  {saga.Config{Pool: pool}, true},
+		"pool and Transactor":   {saga.Config{Pool: pool, Transactor: withoutDatabase{}}, true},
+		"pool, in memory":       {saga.Config{Pool: pool, InMemory: true}, false},
+		"Transactor, in memory": {saga.Config{Transactor: withoutDatabase{}, InMemory: true}, false},
 	} {
 		if got := quietExecutor(t, c.cfg).Relay() != nil; got != c.durable {
 			t.Errorf("%s: durable is %t, want %t", name, got, c.durable)
 		}
 	}
-	_, err := saga.New(saga.Config{Defaults: mesh.Defaults{Tenant: "shop id"}, Pool: pool})
-	if err == nil || !strings.Contains(err.Error(), `"shop id"`) {
-		t.Errorf("got %v, want an error that names the invalid header", err)
+	for says, cfg := range map[string]saga.Config{
+		"set Pool to the Transactor's database, or accept that with InMemory": {Transactor: withoutDatabase{}},
+		"Pool is missing":      {InMemory: true},
+		`"shop id"`:            {Pool: pool, Defaults: mesh.Defaults{Tenant: "shop id"}},
+		"positive or mesh.Off": {Pool: pool, Relay: saga.RelayConfig{RetryFor: -time.Hour}},
+	} {
+		_, err := saga.New(cfg)
+		expectError(t, "New", err, says)
 	}
 }
 
-func TestDefaultsRetryUndosThroughANight(t *testing.T) {
+func TestUndosAreRetriedThroughANight(t *testing.T) {
 	t.Parallel()
 	w := &world{t: t, pool: pgtest.Pool(t, meshtest.Migrate)}
+	actions := new(saga.Registry)
+	saga.MustRegister(actions, refunding(func() error { return errors.New("closed") })[0].(saga.Action[*till, payment, bool]))
 	for name, c := range map[string]struct {
-		cfg     saga.Config
-		age     time.Duration
-		outcome string
+		retryFor, age time.Duration
+		outcome       string
 	}{
-		"no defaults":  {saga.Config{}, 0, saga.OutcomeDead},
-		"a night":      {saga.Config{Defaults: defaults07}, 22 * time.Hour, saga.OutcomeAborting},
-		"a day":        {saga.Config{Defaults: defaults07}, 24 * time.Hour, saga.OutcomeDead},
-		"own RetryFor": {saga.Config{Defaults: defaults07, Relay: saga.RelayConfig{RetryFor: time.Hour}}, 2 * time.Hour, saga.OutcomeDead},
+		"a night":      {0, 22 * time.Hour, saga.OutcomeAborting},
+		"a day":        {0, 24 * time.Hour, saga.OutcomeDead},
+		"own RetryFor": {time.Hour, 2 * time.Hour, saga.OutcomeDead},
+		"off":          {mesh.Off, 0, saga.OutcomeDead},
 	} {
-		w.exec(`truncate mesh.saga, mesh.saga_step`)
-		c.cfg.Pool = w.pool
-		c.cfg.Durable = true
-		c.cfg.Actions = refunding(func() error { return errors.New("closed") })
-		x := quietExecutor(t, c.cfg)
-		if payInVain(t.Context(), x) == nil {
-			t.Fatal("want a failure that leaves a charge")
-		}
-		w.exec(`update mesh.saga set created_at = now() - $1::interval`, c.age)
-		for range saga.MaxPasses + 1 {
-			w.expire()
-			if _, err := x.Relay().RunOnce(t.Context()); err != nil {
-				t.Fatal(err)
+		x := quietExecutor(t, saga.Config{Pool: w.pool, Registry: actions, Relay: saga.RelayConfig{RetryFor: c.retryFor}})
+		alone := must(saga.NewRelay(saga.RelayConfig{Pool: w.pool, Registry: actions, RetryFor: c.retryFor, Logger: zerolog.Nop()}))
+		for maker, relay := range map[string]*saga.Relay{"New": x.Relay(), "NewRelay": alone} {
+			w.exec(`truncate mesh.saga, mesh.saga_step`)
+			if payInVain(t.Context(), x) == nil {
+				t.Fatal("want a failure that leaves a charge")
 			}
-		}
-		if got := query[string](w, `select outcome from mesh.saga`); got != c.outcome {
-			t.Errorf("%s: the saga is %s, want %s", name, got, c.outcome)
+			w.exec(`update mesh.saga set created_at = now() - $1::interval`, c.age)
+			for range saga.MaxPasses + 1 {
+				w.expire()
+				must(relay.RunOnce(t.Context()))
+			}
+			if got := query[string](w, `select outcome from mesh.saga`); got != c.outcome {
+				t.Errorf("%s, %s: the saga is %s, want %s", name, maker, got, c.outcome)
+			}
 		}
 	}
 }
@@ -113,13 +116,12 @@ func TestDefaultsGiveEachTenantItsWorkIDs(t *testing.T) {
 		cfg   saga.Config
 		sagas int64
 	}{
-		"tenant":    {saga.Config{Defaults: defaults07}, 2},
+		"tenant":    {saga.Config{Defaults: mesh.Defaults{Tenant: "tenant"}}, 2},
 		"no tenant": {saga.Config{}, 1},
-		"own list":  {saga.Config{Defaults: defaults07, ContextHeaders: []string{"user"}}, 1},
+		"own list":  {saga.Config{Defaults: mesh.Defaults{Tenant: "tenant"}, ContextHeaders: []string{"user"}}, 1},
 	} {
 		w.exec(`truncate mesh.saga, mesh.saga_step`)
 		c.cfg.Pool = w.pool
-		c.cfg.Durable = true
 		x := quietExecutor(t, c.cfg)
 		for _, tenant := range []string{"acme", "globex"} {
 			err := saga.Execute(mesh.WithHeader(t.Context(), "tenant", tenant), x, saga.Work[*till]{
@@ -142,17 +144,15 @@ func TestDefaultsNameTheTimeoutOfAHangingAction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 		for name, c := range map[string]struct {
-			defaults mesh.Defaults
 			forward  func(context.Context) error
 			deadline time.Duration
 			named    bool
 		}{
-			"no defaults":           {mesh.Defaults{}, hang, time.Hour, false},
-			"hangs":                 {defaults07, hang, time.Hour, true},
-			"ignores its context":   {defaults07, func(context.Context) error { time.Sleep(time.Minute); return nil }, time.Hour, true},
-			"the caller's deadline": {defaults07, hang, time.Second, false},
+			"hangs":                 {hang, time.Hour, true},
+			"ignores its context":   {func(context.Context) error { time.Sleep(time.Minute); return nil }, time.Hour, true},
+			"the caller's deadline": {hang, time.Second, false},
 		} {
-			x := quietExecutor(t, saga.Config{Defaults: c.defaults, Transactor: withoutDatabase{}, Actions: saga.Actions{saga.Action[*till, payment, bool]{
+			x := quietExecutor(t, saga.Config{InMemory: true, Transactor: withoutDatabase{}, Actions: saga.Actions{saga.Action[*till, payment, bool]{
 				Code:       "pay",
 				Forward:    func(ctx context.Context, _ saga.Key, _ *till, _ payment) (bool, error) { return true, c.forward(ctx) },
 				Compensate: func(context.Context, saga.Key, payment, *bool) error { return nil },
@@ -173,7 +173,7 @@ func TestDefaultsSendTheLogToSlog(t *testing.T) {
 	faketime.Run(t, nil, func(t *testing.T) { // in a process of its own, so it may change the default logger
 		var log strings.Builder
 		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-		x, err := saga.New(saga.Config{Defaults: defaults07, Transactor: withoutDatabase{}, Actions: refunding(func() error { return errors.New("closed") })})
+		x, err := saga.New(saga.Config{InMemory: true, Transactor: withoutDatabase{}, Actions: refunding(func() error { return errors.New("closed") })})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -201,17 +201,15 @@ func TestDefaultsKeepUndosFromTakingThePool(t *testing.T) {
 			taken    int32
 			handlers bool
 		}{
-			"no defaults":     {saga.Config{}, 4, false},
-			"defaults":        {saga.Config{Defaults: defaults07}, 3, false},
-			"with handlers":   {saga.Config{Defaults: defaults07}, 3, true},
-			"own Concurrency": {saga.Config{Defaults: defaults07, Relay: saga.RelayConfig{Concurrency: 4}}, 4, false},
+			"defaults":        {saga.Config{}, 3, false},
+			"with handlers":   {saga.Config{}, 3, true},
+			"own Concurrency": {saga.Config{Relay: saga.RelayConfig{Concurrency: 4}}, 4, false},
 		} {
 			var open atomic.Bool
 			var held atomic.Int32
 			answer := make(chan struct{})
 			hold := func() error { held.Add(1); <-answer; return nil }
 			c.cfg.Pool = pool
-			c.cfg.Durable = true
 			c.cfg.Actions = refunding(func() error {
 				if !open.Load() {
 					return errors.New("closed")

@@ -53,11 +53,7 @@
 //
 // # The saga log
 //
-// By default the saga's steps are kept in memory. Nothing is written before the business transaction, and a crash
-// leaves the calls in effect. If Postgres rejects COMMIT, the saga is undone. If the response to COMMIT is lost, the
-// error is [ErrOutcomeUnknown] and nothing is compensated.
-//
-// With Config.Durable a saga survives any crash. Its header row in the service's Postgres decides its outcome:
+// A saga survives any crash. Its header row in the service's Postgres decides its outcome:
 //
 //	            first statement of the business transaction
 //	running ──────────────────────────────────────────────▶ committed
@@ -80,6 +76,7 @@
 //     counts too. After the fifth failed pass the saga is dead and a mesh.saga.dead event is written.
 //     [Operator.Replay] restarts the compensation. Within RelayConfig.RetryFor, a pass that fails but ends sets the
 //     count back to one.
+//   - If no relay claims a due saga for 30 s, any executor with its actions does; see [New].
 //   - The executor's immediate rollback and the relay run the same Compensate, with the stored request and result.
 //     Leases and delays use only the database's clock.
 //
@@ -88,6 +85,10 @@
 // header must be updated in the business transaction. A call's outcome is written together with the next step, and the
 // last outcome in the business transaction. A crash before that write leaves the outcome unknown, and the call is
 // still compensated. `jetmesh bench saga` counts and measures the commits.
+//
+// With Config.InMemory, nothing is written before the business transaction, and a crash leaves the calls in effect. If
+// Postgres rejects COMMIT, the saga is undone. If the response to COMMIT is lost, the error is [ErrOutcomeUnknown] and
+// nothing is compensated.
 //
 // # Participants
 //

@@ -19,8 +19,8 @@ var (
 	ErrUnitDone = errors.New("saga: the unit is done; make another one")
 	// ErrConflict means that another transaction changed the aggregate after it was loaded. Reload it and try again.
 	ErrConflict = errors.New("saga: the aggregate was changed meanwhile; load it and try again")
-	// ErrOutcomeUnknown means that Postgres did not report whether the transaction committed. With Config.Durable, the
-	// relay undoes the saga if it did not commit. Without it, check whether the change was saved before you retry.
+	// ErrOutcomeUnknown means that Postgres did not report whether the transaction committed. The relay undoes the
+	// saga if it did not commit. With Config.InMemory, check whether the change was saved before you retry.
 	ErrOutcomeUnknown = errors.New("saga: it is not known whether the transaction committed")
 	// ErrFenced means that the saga's lease expired, and another process has taken the saga over and is undoing it.
 	ErrFenced = errors.New("saga: another process has taken the saga over")
@@ -134,15 +134,13 @@ func (e *FailedCompensation) Error() string {
 }
 func (e *FailedCompensation) Unwrap() error { return e.Err }
 
-// A CompensationError reports that a saga failed and some of its calls could not be undone. With Config.Durable the
-// relay keeps trying; without it the calls stay in effect. The error unwraps to Cause and to each element of Failed.
+// A CompensationError reports that a saga failed and some of its calls could not be undone. The relay keeps
+// trying; with Config.InMemory the calls stay in effect. The error unwraps to Cause and to each element of Failed.
 type CompensationError struct {
 	Saga   string
 	Cause  error   // the error that started the rollback
 	Failed []error // a *FailedCompensation per step, or the error that stopped the rollback (Postgres, ErrFenced)
 	Relay  bool    // true if the relay will continue the rollback
-
-	noRelay bool
 }
 
 func (e *CompensationError) Error() string {
@@ -153,9 +151,6 @@ func (e *CompensationError) Error() string {
 	then := "undo it by hand"
 	if e.Relay {
 		then = "the relay continues the compensation"
-	}
-	if e.Relay && e.noRelay {
-		then += " once it is started: no relay is running, call Executor.Run"
 	}
 	return fmt.Sprintf("saga %s: %v; not undone: %s; %s", e.Saga, e.Cause, strings.Join(texts, "; "), then)
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
@@ -53,13 +52,13 @@ type Transactor interface {
 
 // Config configures an [Executor].
 type Config struct {
-	// Defaults is the value that the service has. With a Release, an executor with a Pool is Durable, so a
-	// process must call [Executor.Run]. Relay.RetryFor is 23 h, the relay's undos leave a part of the Pool to the
-	// application, and the log goes to slog.Default(). Tenant is the default of ContextHeaders.
+	// Defaults is the value that the service has. Its Tenant is the default of ContextHeaders.
 	Defaults mesh.Defaults
-	// Pool connects to the service's Postgres. Commits through it wake the outbox relay immediately.
+	// Pool connects to the service's Postgres, where each step is logged before its call. Commits through it wake the
+	// outbox relay immediately. Required, unless an executor with a Transactor is InMemory.
 	Pool *pgxpool.Pool
 	// Transactor runs the business transactions in place of Pool. Set it if another library manages transactions.
+	// Both must connect to the same database.
 	Transactor Transactor
 	// Schema is the outbox's schema. Default "mesh".
 	Schema outbox.Schema
@@ -77,9 +76,9 @@ type Config struct {
 	Actions Actions
 	// Registry is an alternative to Actions, for programs that register their actions one by one.
 	Registry *Registry
-	// Durable makes sagas survive crashes: steps are logged through Pool, and [Executor.Run] undoes unfinished sagas.
-	// Without it or Defaults, steps are kept only in memory.
-	Durable bool
+	// InMemory keeps the steps in memory instead of Postgres. That saves a commit for each call, but a crash leaves the
+	// calls in effect, and no relay retries a failed undo.
+	InMemory bool
 	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service, Logger and Slog are replaced by
 	// the executor's.
 	Relay RelayConfig
@@ -91,7 +90,7 @@ type Config struct {
 	// renews the lease automatically. At least 1 s; default 1 min.
 	Lease time.Duration
 	// RollbackTimeout bounds the rollback of one saga in the caller's goroutine. The rollback continues even if the
-	// caller's context ends. After the timeout the relay takes over; without Durable, each remaining step gets one try.
+	// caller's context ends. After the timeout the relay takes over; with InMemory, each remaining step gets one try.
 	// Default 2 min.
 	RollbackTimeout time.Duration
 	// RulesTimeout bounds each Apply, and the Rules of a saga that has called actions. After the timeout their context
@@ -99,8 +98,8 @@ type Config struct {
 	RulesTimeout time.Duration
 	// SettleTimeout bounds how long the executor keeps asking Postgres whether a saga committed. Default 10 s.
 	SettleTimeout time.Duration
-	Logger        zerolog.Logger
-	Slog          *slog.Logger // receives the log in place of Logger; set only one
+	Logger        zerolog.Logger // left unset, warnings and errors go to slog.Default()
+	Slog          *slog.Logger   // receives the log in place of Logger; set only one
 }
 
 // An Executor runs sagas. Safe for concurrent use; there is nothing to close.
@@ -109,10 +108,11 @@ type Executor struct {
 	box     outbox.Client[pgx.Tx]
 	tx      Transactor
 	actions serviceActions
-	// These three are nil unless the executor is durable. log is store, unless a test has wrapped it.
-	store *postgresLog
-	log   sagaLog
-	relay *Relay
+	// These four are nil with InMemory. log is store, unless a test has wrapped it.
+	store   *postgresLog
+	log     sagaLog
+	relay   *Relay
+	standby *standby
 	metrics
 
 	sizeLimit          atomic.Pointer[sizeLimit]
@@ -121,16 +121,15 @@ type Executor struct {
 }
 
 // New returns an Executor. The error lists all invalid settings.
+//
+// For as long as the program holds the executor, it stands in for a missing relay: every 30 s it undoes the sagas of
+// its actions that have been due for 30 s. So does its first saga with a call, which then takes up to 5 s longer.
 func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
-	if cfg.Pool != nil {
-		cfg.Durable = true
-	}
 	if cfg.Defaults.Tenant != "" && len(cfg.ContextHeaders) == 0 {
 		cfg.ContextHeaders = []string{cfg.Defaults.Tenant}
 	}
-	cfg.Relay.RetryFor = cmp.Or(cfg.Relay.RetryFor, defaults.RetryFor)
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, defaultName)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
@@ -149,8 +148,9 @@ func New(cfg Config) (*Executor, error) {
 			errs = append(errs, errors.New(text))
 		}
 	}
-	bad(cfg.Pool == nil && cfg.Transactor == nil, "Pool or Transactor is missing")
-	bad(cfg.Durable && cfg.Pool == nil, "Durable needs Pool, for the log")
+	bad(cfg.Pool == nil && cfg.Transactor == nil, "Pool is missing")
+	bad(cfg.Pool == nil && cfg.Transactor != nil && !cfg.InMemory,
+		"Pool is missing, so a crash would leave a saga's calls in effect: set Pool to the Transactor's database, or accept that with InMemory")
 	bad(cfg.Actions != nil && cfg.Registry != nil, "Actions and Registry are both set; use one")
 	bad(cfg.RulesTimeout < 0, "RulesTimeout is negative")
 	bad(cfg.Lease < time.Second, "Lease must be at least 1 s")
@@ -166,8 +166,7 @@ func New(cfg Config) (*Executor, error) {
 		return nil, fmt.Errorf("saga: make an executor: %w", err)
 	}
 	x.actions = actionsOf(x.cfg.Registry, cfg.Service, false)
-	x.actions.nameTimeouts = true
-	if cfg.Durable {
+	if !cfg.InMemory {
 		x.store = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
 		x.log = x.store
 		var err error
@@ -175,10 +174,7 @@ func New(cfg Config) (*Executor, error) {
 			return nil, err
 		}
 		x.relay.purgedService = &x.cfg.Service // even without a name and actions
-		x.relay.actions.nameTimeouts = x.actions.nameTimeouts
-		if cfg.Relay.Concurrency == 0 {
-			x.relay.share = &consume.ShareGuest{Pool: cfg.Pool, Connections: int(cfg.Pool.Stat().MaxConns())}
-		}
+		x.standby = newStandby(x.relay, x.actions)
 	}
 	return x, nil
 }
@@ -196,16 +192,17 @@ func (x *Executor) relayConfig() RelayConfig {
 	return cfg
 }
 
-// Run undoes the sagas of crashed processes and retries failed compensations until ctx ends, see [Relay.Run]. At least
-// one process of a service with durable sagas must call it; all may.
+// Run undoes the sagas of crashed processes, retries failed compensations and purges old sagas until ctx ends, see
+// [Relay.Run]. Call it in at least one process of the service; all may. Without it, undos come up to a minute later
+// (see [New]), and nothing is purged.
 func (x *Executor) Run(ctx context.Context) error {
 	if x.relay == nil {
-		return errors.New("saga: Executor.Run needs Config.Durable")
+		return errors.New("saga: an executor with InMemory has no relay to run: remove InMemory, or do not call Run")
 	}
 	return x.relay.Run(ctx)
 }
 
-// Relay returns the relay of [Executor.Run], for [Relay.RunOnce]. It is nil unless the executor is durable.
+// Relay returns the relay of [Executor.Run], for [Relay.RunOnce]. It is nil with Config.InMemory.
 func (x *Executor) Relay() *Relay { return x.relay }
 
 // Execute runs one [Work] as a saga; the package comment describes the phases. To change several aggregates together,

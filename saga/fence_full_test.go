@@ -16,7 +16,7 @@ import (
 func TestClaimFencesTheFormerOwner(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	log := w.executor(func(c *saga.Config) { c.Durable = true }).SagaLog()
+	log := w.executor().SagaLog()
 	o := w.fail(ok, undoFails)
 	id := query[string](w, `select id::text from mesh.saga where name = $1`, o.ID)
 	for range 2 {

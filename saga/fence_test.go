@@ -16,7 +16,7 @@ import (
 func TestStaleEpochWritesNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	log := w.executor(func(c *saga.Config) { c.Durable = true }).SagaLog()
+	log := w.executor().SagaLog()
 	ctx := t.Context()
 	ref := saga.SagaRef{ID: uuid.NewString(), Epoch: 1}
 	h := saga.SagaHeader{Name: "stale", Owner: "a", TraceID: "t", Lease: time.Minute}

@@ -111,7 +111,7 @@ func (w *world) executorOn(pool *pgxpool.Pool, change ...func(*saga.Config)) *sa
 }
 
 func configure(pool *pgxpool.Pool, participant string, durable bool) saga.Config {
-	return saga.Config{Pool: pool, Durable: durable, Registry: registry(participant), Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
+	return saga.Config{Pool: pool, InMemory: !durable, Registry: registry(participant), Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
 }
 
 func (w *world) relay(change ...func(*saga.RelayConfig)) *saga.Relay {

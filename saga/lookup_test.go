@@ -79,7 +79,7 @@ func TestCompensationIsGivenWhatWasPersisted(t *testing.T) {
 func TestSagaAppearsInTracesAndMetrics(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	x := w.executor(func(c *saga.Config) { c.Durable = true })
+	x := w.executor()
 	ctx := mesh.WithTraceID(t.Context(), "trace-7")
 	o := w.order("", ok)
 	if _, err := execute(ctx, x, o); err != nil {

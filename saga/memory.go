@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// memoryLog is the sagaLog of one non-durable saga. It is lost if the process dies.
+// memoryLog is the sagaLog of one saga with Config.InMemory. It is lost if the process dies.
 type memoryLog struct{ steps []loggedStep }
 
 func (m *memoryLog) Begin(_ context.Context, _ sagaHeader, first loggedStep) error {

@@ -65,10 +65,10 @@ func (m metrics) countCompensation(code, state string) {
 }
 
 // Collector exports the executor's Prometheus metrics. Register it once; a second executor in one registry needs
-// [prometheus.WrapRegistererWith]. With Config.Durable it includes [Relay.Collector].
+// [prometheus.WrapRegistererWith]. Without Config.InMemory it includes [Relay.Collector].
 func (x *Executor) Collector() prometheus.Collector {
 	all := collectors{x.metrics.outcomes, actionMetrics{x.metrics, x.actions}}
-	if x.cfg.Durable {
+	if x.relay != nil {
 		all = append(all, x.relay.Collector())
 	}
 	return all

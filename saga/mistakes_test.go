@@ -94,7 +94,7 @@ func TestRetentionWithoutAUnitIsRefused(t *testing.T) {
 		0: false, time.Nanosecond: false, 2 * time.Microsecond: false, 9 * time.Millisecond: false, time.Hour: false,
 	} {
 		_, purge := saga.Participant{DB: pool}.Purge(t.Context(), d)
-		_, sagas := saga.New(saga.Config{Pool: pool, Durable: true, Relay: saga.RelayConfig{Retention: d}})
+		_, sagas := saga.New(saga.Config{Pool: pool, Relay: saga.RelayConfig{Retention: d}})
 		_, barriers := saga.NewRelay(saga.RelayConfig{Pool: pool, BarrierRetention: d})
 		for field, err := range map[string]error{"retention": purge, "Retention": sagas, "BarrierRetention": barriers} {
 			if e, is := errors.AsType[*mesh.FieldError](err); (err != nil) != refused || refused && (!is || e.Field != field) {

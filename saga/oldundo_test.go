@@ -52,7 +52,7 @@ func TestReplayWarnsOfASagaOlderThanTheBarriersRetention(t *testing.T) {
 	}{{0, 27 * day, ""}, {0, 29 * day, "28 days"}, {4 * day, 3 * day, ""}, {4 * day, 5 * day, "4 days"}, {-1, 29 * day, "28 days"}} {
 		w.exec(`truncate mesh.saga, mesh.saga_step`)
 		x, err := saga.New(saga.Config{
-			Pool: pool, Durable: true, Logger: zerolog.Nop(), Relay: saga.RelayConfig{BarrierRetention: c.retention},
+			Pool: pool, Logger: zerolog.Nop(), Relay: saga.RelayConfig{BarrierRetention: c.retention},
 			Actions: refunding(func() error { return errors.New("closed") }),
 		})
 		if err != nil {

@@ -49,7 +49,7 @@ func TestWorkThatCannotSucceedIsRefusedBeforeTheFirstCall(t *testing.T) {
 	var x *saga.Executor
 	for _, durable := range []bool{false, true} {
 		x = s.executor(func(c *saga.Config) {
-			c.Durable = durable
+			c.InMemory = !durable
 			c.Actions = nil
 			c.Registry = reg
 		})

@@ -44,7 +44,7 @@ func TestRegisterRefusesTypesAndNamesThatCannotWork(t *testing.T) {
 			t.Errorf("valid type %d: got %v, want no error", i+1, err)
 		}
 	}
-	_, listed := saga.New(saga.Config{Service: "a/b", Durable: true, Actions: saga.Actions{nil, idle[*order, strings.Builder, int]("a")}})
+	_, listed := saga.New(saga.Config{Service: "a/b", Actions: saga.Actions{nil, idle[*order, strings.Builder, int]("a")}})
 	for says, err := range map[string]error{
 		".Done is a chan":                  registerAnswer[[]struct{ Done chan int }](),
 		".Err is an interface":             registerAnswer[*struct{ Err error }](),
@@ -57,7 +57,7 @@ func TestRegisterRefusesTypesAndNamesThatCannotWork(t *testing.T) {
 		"Registry is nil":                  saga.Register(nil, idle[*order, thing, int]("a")),
 		"action 1 of Actions is nil":       listed,
 		"the requirement does not survive": listed,
-		"Durable needs Pool":               listed,
+		"Pool is missing":                  listed,
 		"Service must be":                  listed,
 	} {
 		expectError(t, "Register", err, says)

@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pgoutage"
@@ -57,16 +58,16 @@ type RelayConfig struct {
 	Lease time.Duration
 	// Interval is how often the relay polls for due sagas. Default 5 s.
 	Interval time.Duration
-	// Concurrency is how many sagas are compensated at once; default 4. If an executor with Defaults leaves it zero,
-	// each of them also counts toward the three quarters of the pool that transactional handlers share.
+	// Concurrency is how many sagas are compensated at once; default 4. If it is left zero, each of them also counts
+	// toward the three quarters of the pool that transactional handlers share.
 	Concurrency int
 	// Backoff is the delay after a saga's first failed pass. It quadruples with each further pass, up to MaxBackoff.
 	// Defaults 30 s and 10 min, so the five passes span 20 min.
 	Backoff, MaxBackoff time.Duration
 	// RetryFor keeps retrying a failing compensation until the saga is this old, and only then counts toward
-	// [MaxPasses]. Set it to outlast an outage, such as a day, and below the participants' BarrierRetention. Operators
-	// are alerted after 5 min. It does not apply to a [mesh.Permanent] error, or to a compensation that keeps killing its
-	// process. By default only passes count; see also [Config].Defaults.
+	// [MaxPasses]. Keep it below the participants' BarrierRetention. Operators are alerted after 5 min. It does not apply
+	// to a [mesh.Permanent] error, or to a compensation that keeps killing its process. Default 23 h; with [mesh.Off]
+	// only passes count.
 	RetryFor time.Duration
 	// OrphanAfter is how long the relay leaves a due saga to other processes if some of its actions are not in
 	// Registry. After that the relay claims it, compensates the steps it knows, and marks the others as failed. Default
@@ -112,7 +113,9 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Interval = cmp.Or(cfg.Interval, DefaultInterval)
+	sharesPool := cfg.Concurrency == 0
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, DefaultConcurrency)
+	cfg.RetryFor = defaults.Wait(cfg.RetryFor, defaults.RetryFor)
 	cfg.Backoff = cmp.Or(cfg.Backoff, DefaultBackoff)
 	cfg.MaxBackoff = cmp.Or(cfg.MaxBackoff, max(DefaultMaxBackoff, cfg.Backoff))
 	cfg.OrphanAfter = cmp.Or(cfg.OrphanAfter, DefaultOrphanAfter)
@@ -132,7 +135,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	bad(cfg.Interval < 0, "Interval is negative")
 	bad(cfg.Concurrency < 0, "Concurrency is negative")
 	bad(cfg.Backoff < 0 || cfg.MaxBackoff < cfg.Backoff, "Backoff must lie between 0 and MaxBackoff")
-	bad(cfg.RetryFor < 0, "RetryFor is negative")
+	bad(cfg.RetryFor < 0, "RetryFor must be positive or mesh.Off")
 	bad(cfg.DrainTimeout < 0, "DrainTimeout is negative")
 	errs = append(errs, cfg.Schema.Check(), checkDeadConsumer(cfg.DeadConsumer), checkService(cfg.Service), checkText("Instance", cfg.Instance, maxTextBytes))
 	if err := errors.Join(errs...); err != nil {
@@ -144,6 +147,9 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	}
 	if cfg.Service != "" || cfg.Registry != nil {
 		r.purgedService = &r.cfg.Service
+	}
+	if sharesPool {
+		r.share = &consume.ShareGuest{Pool: cfg.Pool, Connections: int(cfg.Pool.Stat().MaxConns())}
 	}
 	return r, nil
 }
@@ -162,6 +168,10 @@ func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
 	if r.announceThrottle.allow(announceInterval) {
 		r.announce(ctx, runOnceAnnouncementTTL)
 	}
+	return r.runDue(ctx)
+}
+
+func (r *Relay) runDue(ctx context.Context) (Stats, error) {
 	var (
 		wg    sync.WaitGroup
 		mu    sync.Mutex

@@ -80,7 +80,7 @@ func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 		case found.id != "":
 			return found, errors.New("saga: Work.ID is set twice in one unit; set it on one work")
 		case x.store == nil:
-			return found, errors.New("saga: Work.ID needs Config.Durable")
+			return found, errors.New("saga: an executor with InMemory cannot remember a Work.ID: remove one of them")
 		}
 		found = q
 	}

@@ -78,7 +78,7 @@ func TestRepeatedRequestGetsTheOutcomeOfTheFirst(t *testing.T) {
 		t.Errorf("List by request id = %+v, %v; want 3 sagas", page, err)
 	}
 
-	expectError(t, "in memory", saga.Execute(t.Context(), s.executor(inMemory), s.request("a", "")), "needs Config.Durable")
+	expectError(t, "in memory", saga.Execute(t.Context(), s.executor(inMemory), s.request("a", "")), "InMemory cannot remember")
 	renamed.Result = 7
 	expectError(t, "a value as Result", saga.Execute(t.Context(), x, renamed), "must be a pointer")
 }

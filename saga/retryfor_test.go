@@ -17,14 +17,13 @@ import (
 	"jetmesh/saga"
 )
 
-// It has the guide's settings. Importing the guide would make the saga gate compile the admin server for each mutant.
 func TestRefundOutlastsANight(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		opens := time.Now().Add(8 * time.Hour)
 		var refunded atomic.Bool
 		x, err := saga.New(saga.Config{
-			Pool: faketime.Pool(t), Durable: true, Logger: zerolog.Nop(), Relay: saga.RelayConfig{RetryFor: 24 * time.Hour},
+			Pool: faketime.Pool(t), Logger: zerolog.Nop(),
 			Actions: refunding(func() error {
 				if time.Now().Before(opens) {
 					return errors.New("503")
@@ -72,7 +71,7 @@ func TestRetryForEndsAsItShould(t *testing.T) {
 		w.exec(`truncate mesh.saga, mesh.saga_step`)
 		failure := closed
 		x, err := saga.New(saga.Config{
-			Pool: w.pool, Durable: true, Logger: zerolog.Nop(), Relay: saga.RelayConfig{RetryFor: 24 * time.Hour, Concurrency: 1},
+			Pool: w.pool, Logger: zerolog.Nop(), Relay: saga.RelayConfig{Concurrency: 1},
 			Actions: refunding(func() error { return failure }),
 		})
 		if err != nil {

@@ -53,7 +53,8 @@ func (r *run) run(ctx context.Context) (err error) {
 	r.warnOfCopiedAggregates(ctx)
 	r.x.countExecution(repeated, err)
 	if r.hasDurableSteps() {
-		r.x.warnWithoutRelay(ctx, err)
+		r.x.standby.catchUp(ctx)
+		r.x.warnWithoutRelay(ctx)
 	}
 	return err
 }
@@ -267,7 +268,7 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequirement) (answer any, err error) {
 	warnOfLoss(ctx, s.Code, q.value)
 	defer watchCall(ctx, Key{r.header.ID, s.Seq}, s.Code)()
-	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger, r.x.actions.nameTimeouts}.forward(ctx, q.work.aggregate(), q.value, s.Request)
+	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.work.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)
 	}

@@ -20,8 +20,6 @@ type serviceActions struct {
 	registry   *Registry
 	prefix     string // "service/"; empty for a service without a name
 	unprefixed bool   // also accept codes without the prefix, stored before the service had a name
-
-	nameTimeouts bool // wrap the error of a call that timed out; a program without Defaults gets it unchanged
 }
 
 func actionsOf(registry *Registry, service string, unprefixed bool) serviceActions {

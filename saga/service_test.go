@@ -52,7 +52,7 @@ func TestExecutorSaysWhenNoRelayRunsAnywhere(t *testing.T) {
 	if err := saga.Execute(t.Context(), x, s.order("", ok).command()); err != nil || !strings.Contains(log.String(), "Executor.Run") {
 		t.Errorf("Execute = %v with log %s; want nil and a warning that names Executor.Run", err, &log)
 	}
-	expectError(t, "a saga that needs a relay", saga.Execute(t.Context(), x, s.order("rule", undoFails).command()), "no relay is running")
+	expectError(t, "a saga whose undo fails", saga.Execute(t.Context(), x, s.order("rule", undoFails).command()), "the relay continues")
 	if n := strings.Count(log.String(), "no saga relay"); n != 1 {
 		t.Errorf("got %d warnings, want 1", n)
 	}
@@ -69,5 +69,5 @@ func TestExecutorSaysWhenNoRelayRunsAnywhere(t *testing.T) {
 	if err := x.Check(t.Context()); !errors.Is(err, saga.ErrNoRelay) {
 		t.Errorf("Check after the relay stopped = %v, want ErrNoRelay", err)
 	}
-	expectError(t, "Run in memory", s.executor(inMemory).Run(t.Context()), "needs Config.Durable")
+	expectError(t, "Run in memory", s.executor(inMemory).Run(t.Context()), "InMemory has no relay")
 }

@@ -61,7 +61,7 @@ func newShop(t *testing.T) *shop {
 
 func (s *shop) executor(change ...func(*saga.Config)) *saga.Executor {
 	s.t.Helper()
-	cfg := saga.Config{Pool: s.pool, Durable: true, Actions: saga.Actions{s.act}, Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
+	cfg := saga.Config{Pool: s.pool, Actions: saga.Actions{s.act}, Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
 	for _, c := range change {
 		c(&cfg)
 	}
@@ -72,7 +72,7 @@ func (s *shop) executor(change ...func(*saga.Config)) *saga.Executor {
 	return x
 }
 
-func inMemory(c *saga.Config) { c.Durable = false }
+func inMemory(c *saga.Config) { c.InMemory = true }
 
 // expectCalls checks the calls since the last check.
 func (s *shop) expectCalls(after string, called, undone int64) {

@@ -87,7 +87,7 @@ func TestTransactorThatRetriesLeavesNothingOfItsFirstTry(t *testing.T) {
 	})
 	for _, durable := range []bool{false, true} {
 		x := s.executor(func(c *saga.Config) {
-			c.Durable = durable
+			c.InMemory = !durable
 			c.Transactor = retrying
 		})
 		for _, fail := range []string{"save", ""} { // in Save, and at COMMIT

@@ -72,7 +72,7 @@ func (w *compensator) compensateStep(ctx context.Context, ref sagaRef, s loggedS
 			return nil, err
 		}
 		fault("compensate")
-		failure = w.compensate(ctx, caller{act, Key{ref.ID, s.Seq}, s.Code, w.metrics, &w.logger, w.actions.nameTimeouts}, s)
+		failure = w.compensate(ctx, caller{act, Key{ref.ID, s.Seq}, s.Code, w.metrics, &w.logger}, s)
 		fault("compensated")
 	}
 	state, text := StepCompensated, ""

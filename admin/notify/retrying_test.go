@@ -38,7 +38,7 @@ func TestOutageUnderRetryForIsReportedAndResolved(t *testing.T) {
 
 	// sell leaves a saga that is 6 minutes old and has failed one pass.
 	sell := func(name string, retryFor time.Duration) *saga.Relay {
-		x := must(saga.New(saga.Config{Pool: env.Pool, Service: name, Durable: true, Logger: env.Log, Relay: saga.RelayConfig{RetryFor: retryFor},
+		x := must(saga.New(saga.Config{Pool: env.Pool, Service: name, Logger: env.Log, Relay: saga.RelayConfig{RetryFor: retryFor},
 			Actions: saga.Actions{saga.Action[*saga.AggregateRoot, int, bool]{
 				Code: "charge", Retry: saga.Retry{Tries: 1},
 				Forward:    func(context.Context, saga.Key, *saga.AggregateRoot, int) (bool, error) { return true, nil },
@@ -54,8 +54,8 @@ func TestOutageUnderRetryForIsReportedAndResolved(t *testing.T) {
 		}
 		return x.Relay()
 	}
-	sell("released", 0)
-	relay := sell("checkout", 24*time.Hour)
+	sell("released", mesh.Off)
+	relay := sell("checkout", 0)
 	contains(t, awaitAlert(t, n, c, hook, "The undo keeps failing for 1 saga of checkout"), "step checkout/charge: closed", "need no replay")
 	promtest.Await(t, relay.Collector(), map[string]float64{"jetmesh_saga_failing": 1})
 

@@ -46,7 +46,7 @@ func newWorld(t *testing.T) *world {
 	w.flows = flow.New(w.box, flow.Definition[int]{Name: "order", Steps: []flow.Step[int]{flow.Await[int](paid).Within(time.Hour)}})
 	w.commands = command.Commands{Mesh: w.NewMesh()}
 	var err error
-	w.sagas, err = saga.New(saga.Config{Pool: w.Pool, Service: "shop", Durable: true, ContextHeaders: []string{"tenant"}, Logger: w.Log})
+	w.sagas, err = saga.New(saga.Config{Pool: w.Pool, Service: "shop", ContextHeaders: []string{"tenant"}, Logger: w.Log})
 	c.must(err)
 	_, err = w.Pool.Exec(t.Context(), `create table effect (aggregate_id text)`)
 	c.must(err)

@@ -46,7 +46,7 @@ func TestEveryConfigRefusesTwoLoggers(t *testing.T) {
 		}
 	}
 	// These two pass their logger on to configs of their own.
-	if _, err := saga.New(saga.Config{Pool: env.Pool, Durable: true, Service: "shop", Registry: new(saga.Registry), Slog: s}); err != nil {
+	if _, err := saga.New(saga.Config{Pool: env.Pool, Service: "shop", Registry: new(saga.Registry), Slog: s}); err != nil {
 		t.Errorf("saga with Slog alone: %v", err)
 	}
 	if _, err := admin.New(admin.Config{DB: env.Pool, Mesh: m, Slog: s}); err != nil {

@@ -20,23 +20,21 @@ import (
 	"jetmesh/saga/command"
 )
 
-var defaults07 = mesh.Defaults{Tenant: "tenant"}
-
-func TestDefaultsOfTheMeshFillTheExecutorsSettings(t *testing.T) {
+func TestDefaultsFillTheExecutorsSettings(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, nil, func(t *testing.T) {
 		e := start(t)
 		own := command.ExecutorConfig{Timeout: 5 * time.Second, ClaimTimeout: time.Hour, RetryFor: time.Hour, AwaitHandler: time.Second}
+		contract := command.ExecutorConfig{Timeout: 10 * time.Minute, ClaimTimeout: 10 * time.Minute, RetryFor: mesh.Off, AwaitHandler: mesh.Off}
 		for consumer, c := range map[string]struct {
-			defaults        mesh.Defaults
 			cfg             command.ExecutorConfig
 			lease, retryFor time.Duration
 			timeout         string // in the error after 40 s
 			awaits          bool
 		}{
-			"none":      {lease: 10 * time.Minute},
-			"inherited": {defaults: defaults07, lease: time.Minute, retryFor: 23 * time.Hour, timeout: "Timeout of 30s", awaits: true},
-			"own":       {defaults: defaults07, cfg: own, lease: time.Hour, retryFor: time.Hour, timeout: "Timeout of 5s"},
+			"contract": {cfg: contract, lease: 10 * time.Minute},
+			"default":  {lease: time.Minute, retryFor: 23 * time.Hour, timeout: "Timeout of 30s", awaits: true},
+			"own":      {cfg: own, lease: time.Hour, retryFor: time.Hour, timeout: "Timeout of 5s"},
 		} {
 			enqueue := func(commandType string) string {
 				cmd := refund()
@@ -46,7 +44,7 @@ func TestDefaultsOfTheMeshFillTheExecutorsSettings(t *testing.T) {
 			}
 			hanging, deaf, unknown := enqueue("hang"), enqueue("ignore"), enqueue("unknown")
 			answer := make(chan struct{})
-			_, m := e.mesh(mesh.Config{Defaults: c.defaults})
+			_, m := e.mesh(mesh.Config{})
 			c.cfg.Backoff = never().Backoff
 			_, stop := e.executeOn(m, c.cfg,
 				command.OnRaw(consumer, "hang", func(ctx context.Context, _ command.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() }),
@@ -76,7 +74,7 @@ func TestDefaultsRunWrittenCommandsAsTheHandlersUser(t *testing.T) {
 	roles := meshtest.StartRoles(t)
 	log := meshtest.Logger(t)
 	on := func(role mesh.Role) *mesh.Mesh {
-		m, err := mesh.New(roles.Connect(role), mesh.Config{Defaults: defaults07, Role: role, Logger: log})
+		m, err := mesh.New(roles.Connect(role), mesh.Config{Role: role, Logger: log})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,11 +116,10 @@ func TestDefaultsAddABridgeButNoProcess(t *testing.T) {
 	faketime.Run(t, nil, func(t *testing.T) {
 		e := start(t)
 		for prefix, c := range map[string]struct {
-			defaults  mesh.Defaults
 			hasBridge bool
 			bridges   int
-		}{"none": {}, "added": {defaults07, false, 2}, "own": {defaults07, true, 1}} {
-			_, m := e.mesh(mesh.Config{Defaults: c.defaults, Prefix: prefix, Service: "billing", Instance: strings.Repeat("é", 127)})
+		}{"added": {false, 2}, "own": {true, 1}} {
+			_, m := e.mesh(mesh.Config{Prefix: prefix, Service: "billing", Instance: strings.Repeat("é", 127)})
 			if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 				t.Fatal(err)
 			}
@@ -172,7 +169,7 @@ func TestDefaultsStopAnExecutorWhoseBridgeCannotStart(t *testing.T) {
 		if err := e.m.WaitStarted(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		_, m := e.mesh(mesh.Config{Defaults: defaults07})
+		_, m := e.mesh(mesh.Config{})
 		x := command.NewExecutor(m, command.ExecutorConfig{})
 		x.Handle(command.OnRaw("payment", mesh.AnyType, nothing))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

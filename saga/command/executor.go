@@ -27,23 +27,22 @@ import (
 	"jetmesh/mesh"
 )
 
-// ExecutorConfig holds the settings of an [Executor]. Zero values mean the defaults. If the mesh has the
-// [mesh.Defaults] of 0.7, four of them differ: Timeout is 30 s, ClaimTimeout 1 min, RetryFor 23 h and AwaitHandler 10 min.
+// ExecutorConfig holds the settings of an [Executor]. Zero values mean the defaults.
 type ExecutorConfig struct {
 	Concurrency int           // concurrent handlers per consumer in this process; default 16, from 1 to 10,000
-	Timeout     time.Duration // limit for one handler run; default 10 min, at most 1000 h
+	Timeout     time.Duration // limit for one handler run; default 30 s, at most 1000 h
 	// ClaimTimeout is the length of a claim's lease: if a process dies, its commands wait this long. The lease is
-	// renewed after each third of it while the handler runs. Default 10 min, from 1 s to 1000 h.
+	// renewed after each third of it while the handler runs. Default 1 min, from 1 s to 1000 h.
 	ClaimTimeout time.Duration
 	Backoff      mesh.Backoff // delay between attempts
-	// RetryFor keeps retrying a command that has no attempts left, until this long after its first failure. Set it to
-	// outlast an outage, such as a day; at most 1000 h. Operators are alerted when the attempts run out, and the further
-	// retries are at most Backoff.Cap apart. It does not apply to a [mesh.Permanent] error, a crash loop, or a command
-	// with its own MaxAttempts. Default 0: only attempts count.
+	// RetryFor keeps retrying a command that has no attempts left, until this long after its first failure. Operators
+	// are alerted when the attempts run out, and the further retries are at most Backoff.Cap apart. It does not apply to
+	// a [mesh.Permanent] error, a crash loop, or a command with its own MaxAttempts. Default 23 h, at most 1000 h. With
+	// [mesh.Off] only attempts count.
 	RetryFor time.Duration
 	// AwaitHandler is how long a due command waits, without an attempt, for an executor that has a handler for its type,
-	// as during a deploy. Then the attempt fails, and the next one waits as long. Default 0: attempts fail at once. At
-	// most 1000 h.
+	// as during a deploy. Then the attempt fails, and the next one waits as long. Default 10 min, at most 1000 h.
+	// With [mesh.Off] attempts fail at once.
 	AwaitHandler time.Duration
 	// AckWait is how long the server waits for an ack or heartbeat before it redelivers a hint; default 30 s, at least
 	// 1 s. All processes of one consumer must use the same value.
@@ -109,7 +108,7 @@ func (x *Executor) Handle(handlers ...Handler) {
 // stores their results, and returns nil. If a handler has to be cancelled, its attempt is not counted and the command
 // becomes pending again.
 //
-// If the mesh has [mesh.Defaults], Run also does the work of a [Sweeper], and runs a [Bridge] unless the mesh has one.
+// Run also does the work of a [Sweeper], and runs a [Bridge] unless the mesh has one.
 // It returns an error if that bridge cannot start.
 //
 // Run returns an error if a setting, a handler or the topology is invalid, or a NATS permission is missing at the
@@ -142,7 +141,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	defer cutOff()
 	sweeping, stopSweeping := context.WithCancel(handling)
 	var working, sweep sync.WaitGroup
-	w := newSweep(x.m, x.cfg.SweepInterval, x.log, func(string) bool { return true })
+	w := newSweep(x.m, x.cfg.SweepInterval, x.log)
 	w.onWrite = x.fenceOutdated
 	sweep.Go(func() { w.run(sweeping) })
 	ctx, refuse := context.WithCancel(ctx)
@@ -210,8 +209,8 @@ func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	check(cfg.Timeout > 0 && cfg.Timeout <= maxDuration, "timeout", "positive, at most 1000h", cfg.Timeout)
 	check(cfg.AckWait >= time.Second && cfg.AckWait <= maxDuration, "ackWait", "between 1s and 1000h", cfg.AckWait)
 	check(cfg.SweepInterval >= 10*time.Millisecond && cfg.SweepInterval <= maxDuration, "sweepInterval", "between 10ms and 1000h", cfg.SweepInterval)
-	check(cfg.RetryFor >= 0 && cfg.RetryFor <= maxDuration, "retryFor", "between 0 and 1000h", cfg.RetryFor)
-	check(cfg.AwaitHandler >= 0 && cfg.AwaitHandler <= maxDuration, "awaitHandler", "between 0 and 1000h", cfg.AwaitHandler)
+	check(cfg.RetryFor >= 0 && cfg.RetryFor <= maxDuration, "retryFor", "mesh.Off or positive, at most 1000h", cfg.RetryFor)
+	check(cfg.AwaitHandler >= 0 && cfg.AwaitHandler <= maxDuration, "awaitHandler", "mesh.Off or positive, at most 1000h", cfg.AwaitHandler)
 	check(cfg.DrainTimeout > 0, "drainTimeout", "positive", cfg.DrainTimeout)
 	errs = append(errs, cfg.Backoff.Validate())
 	by := map[string]*consumerRunner{}

@@ -61,7 +61,7 @@ func TestRetryForOutlastsAnOutage(t *testing.T) {
 			return nil
 		}
 		e.execute(command.ExecutorConfig{RetryFor: time.Hour}, command.On("payment", "payment.refund", handle))
-		_, stop := e.execute(command.ExecutorConfig{}, command.On("released", "payment.refund", handle))
+		_, stop := e.execute(command.ExecutorConfig{RetryFor: mesh.Off}, command.On("released", "payment.refund", handle))
 		failing := func() []command.OverdueGroup {
 			groups, err := e.Failing(t.Context())
 			if err != nil {

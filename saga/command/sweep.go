@@ -29,8 +29,8 @@ import (
 // expired. A Sweeper also reports settled commands to their outboxes, which would otherwise recreate them after a loss
 // of JetStream's store.
 //
-// Each [Executor] sweeps for its own consumers. A Sweeper covers every consumer that has ever had an executor, and
-// trims the bucket when it is half full. An Executor whose mesh has [mesh.Defaults] does that too.
+// A Sweeper covers every consumer that has ever had an executor, and trims the bucket when it is half full. Each
+// [Executor] does that too.
 type Sweeper struct {
 	Mesh     *mesh.Mesh
 	Interval time.Duration // time between sweeps; default 10s, at least 10ms
@@ -50,7 +50,7 @@ func (s Sweeper) Run(ctx context.Context) error {
 	}
 	ctx, stop := natsconn.UntilClosed(ctx, s.Mesh.Conn())
 	defer stop()
-	w := newSweep(s.Mesh, s.Interval, logging.Or(log, *s.Mesh.Logger()), func(string) bool { return true })
+	w := newSweep(s.Mesh, s.Interval, logging.Or(log, *s.Mesh.Logger()))
 	var trimming sync.WaitGroup
 	trimming.Go(func() { (&trimmer{sweep: w}).run(ctx) })
 	w.run(ctx)
@@ -70,7 +70,6 @@ type sweep struct {
 	store    store
 	interval time.Duration
 	log      zerolog.Logger
-	serves   func(consumer string) bool
 	onWrite  func(id string, epoch uint64) // called for every write of a document; may be nil
 
 	reporter *reporter
@@ -87,8 +86,8 @@ type openCommand struct {
 	pause      time.Duration // delay after the next wake-up; doubles each time
 }
 
-func newSweep(m *mesh.Mesh, interval time.Duration, log zerolog.Logger, serves func(string) bool) *sweep {
-	return &sweep{store: store{m}, interval: interval, log: log, serves: serves, reporter: newReporter(store{m}, log)}
+func newSweep(m *mesh.Mesh, interval time.Duration, log zerolog.Logger) *sweep {
+	return &sweep{store: store{m}, interval: interval, log: log, reporter: newReporter(store{m}, log)}
 }
 
 func (w *sweep) run(ctx context.Context) {
@@ -132,10 +131,10 @@ func (w *sweep) apply(msg *streamread.Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lastSeq = msg.Seq
-	if ok && w.serves(i.consumer) {
+	if ok {
 		w.reportStatus(id, &i, msg)
 	}
-	if !ok || i.due.IsZero() || !w.serves(i.consumer) {
+	if !ok || i.due.IsZero() {
 		delete(w.open, id)
 		return
 	}

@@ -101,8 +101,8 @@ func warnOfReusedKey(log *zerolog.Logger, dropped *Command) {
 }
 
 // Bridge returns the subscription that turns the events written by [Write] into commands. At least one process of a
-// mesh must run it, alone or with other subscriptions in one [mesh.Mesh]. jetmesh serve does, and so does an [Executor]
-// whose mesh has [mesh.Defaults].
+// mesh must run it, alone or with other subscriptions in one [mesh.Mesh]. jetmesh serve does, and so does each
+// [Executor].
 func Bridge(c Commands) mesh.Subscription {
 	s := mesh.Handle(mesh.RawRoute(BridgeConsumer, BridgeType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		var cmd Command

@@ -23,7 +23,7 @@ func TestCommandWaitsForItsHandlerDuringADeploy(t *testing.T) {
 		}
 		added, misspelt := once("payment.void"), once("payment.viod")
 		time.Sleep(20 * time.Minute) // no executor runs, which is no part of the wait
-		cfg := command.ExecutorConfig{AwaitHandler: 10 * time.Minute, Concurrency: 1}
+		cfg := command.ExecutorConfig{Concurrency: 1}
 		known := command.OnRaw("payment", "payment.refund", nothing)
 		e.execute(cfg, known)
 		e.awaitStatus(once("payment.refund"), command.StatusSucceeded)

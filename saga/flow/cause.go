@@ -17,7 +17,7 @@ import (
 // callingFlowKey marks the context of Done, Undone and Late with their flow.
 type callingFlowKey struct{}
 
-// newID returns the UUID for a new flow. In a handler with the defaults of 0.7 it comes from the cause, unless an earlier flow
+// newID returns the UUID for a new flow. In a handler it comes from the cause, unless an earlier flow
 // has had that one.
 func newID(ctx context.Context, tx flowstore.Tx, f *flowstate.Flow, opening flowstore.Opening) (string, error) {
 	cause, at := lastingCause(ctx, f.AggregateID, opening.Now)

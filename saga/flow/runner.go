@@ -19,7 +19,7 @@ type Runner[S, Tx any] struct {
 	Definition Definition[S]
 
 	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both
-	// are optional, and time out after a minute. After an error the transaction is rolled back and retried; see
+	// are optional, and time out after 30 s. After an error the transaction is rolled back and retried; see
 	// [Definition].MaxAttempts. Set them before you call [Runner.Subscription].
 	Done, Undone func(ctx context.Context, tx Tx, f Flow[S]) error
 	// Late runs for each message that the flow's result does not account for: an awaited event that took no step or
@@ -48,8 +48,8 @@ func open[Tx any](box outbox.Client[Tx], tx Tx) (flowstore.Tx, error) {
 // of the first step, and may call those of later steps; see [Step].
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
-// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done. With the [mesh.Defaults] of 0.7,
-// the context also gives the flow its former step keys if the handler runs again after a restore, so that participants do no
+// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done.
+// The context also gives the flow its former step keys if the handler runs again after a restore, so that participants do no
 // step twice.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has

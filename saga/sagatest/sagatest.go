@@ -25,13 +25,12 @@ type Sagas struct {
 	env *outboxtest.Env
 }
 
-// New creates a durable executor from cfg, with the Pool and Schema of env. Its relay runs only during [Sagas.Settle].
-// If cfg has no Defaults, it gets those of env.
+// New creates an executor from cfg, with the Pool and Schema of env. Its relay runs only during [Sagas.Settle].
+// If cfg has no Defaults.Tenant, it gets that of env.
 func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	tb.Helper()
 	cfg.Pool = env.Pool
 	cfg.Schema = env.Schema
-	cfg.Durable = true
 	cfg.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, meshaccess.Engine(env.Mesh).Bus.Tenant)
 	if cfg.Slog == nil {
 		cfg.Logger = logging.Or(cfg.Logger, env.Logger)
@@ -47,7 +46,7 @@ func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 func Of(tb testing.TB, env *outboxtest.Env, x *saga.Executor) *Sagas {
 	tb.Helper()
 	if x.Relay() == nil {
-		tb.Fatalf("sagatest: the executor keeps no sagas: set saga.Config.Durable")
+		tb.Fatalf("sagatest: the executor keeps no sagas: remove saga.Config.InMemory")
 	}
 	return &Sagas{Executor: x, Operator: saga.Operator{DB: env.Pool, Schema: env.Schema}, tb: tb, env: env}
 }

@@ -46,7 +46,7 @@ func (b *bench) sagaVariants(ctx context.Context, pool *pgxpool.Pool) ([]sagaVar
 	}
 	execute := func(way string, durable bool) (sagaVariant, error) {
 		// No saga fails here, so no relay runs. The log level hides the warning about the missing relay.
-		x, err := saga.New(saga.Config{Pool: pool, Schema: b.Schema, Registry: idleActions(), Durable: durable, Logger: b.Logger.Level(zerolog.ErrorLevel)})
+		x, err := saga.New(saga.Config{Pool: pool, Schema: b.Schema, Registry: idleActions(), InMemory: !durable, Logger: b.Logger.Level(zerolog.ErrorLevel)})
 		return sagaVariant{way, func(ctx context.Context, n int) error {
 			return saga.Execute(ctx, x, saga.Work[*sagaOrder]{
 				Aggregate: &sagaOrder{id: fmt.Sprintf("%s-%d", way, n)},

@@ -158,6 +158,12 @@ var mutants = []mutant{
 		{"transaction.go", "r.commitRequest(ctx, tx)", "error(nil)"},
 	}},
 	{"a missing relay is not reported", "TestExecutorSaysWhenNoRelayRunsAnywhere", []edit{
-		{"run.go", "r.x.warnWithoutRelay(ctx, err)", ""},
+		{"run.go", "r.x.warnWithoutRelay(ctx)", ""},
+	}},
+	{"standby: an idle service undoes nothing", "TestRestartedServiceUndoesACrashWithoutRun", []edit{
+		{"standby.go", "lookLater(weak.Make(s))", ""},
+	}},
+	{"standby: a short-lived process undoes nothing", "TestNextCommandUndoesAKilledOneWithoutRun", []edit{
+		{"run.go", "r.x.standby.catchUp(ctx)", ""},
 	}},
 }

@@ -10,10 +10,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/obs/advice"
+	"jetmesh/mesh"
 	"jetmesh/saga"
 )
 
 // A Shop is a sample service with two-step sagas that always fail. Their compensations fail too, until Mend is called.
+// It makes dead sagas for the tests of operators' tools, so it has no RetryFor, and undoes nothing outside of Pass.
 type Shop struct {
 	e      *Env
 	x      *saga.Executor
@@ -32,6 +35,7 @@ var errClosed = errors.New("the register is closed")
 func (e *Env) Shop() *Shop {
 	e.tb.Helper()
 	s := &Shop{e: e}
+	e.tb.Cleanup((&advice.Test{Log: e.Log}).Watch(e.Pool)) // as a test kit does, which keeps the executor from standing in for a relay
 	reg := new(saga.Registry)
 	saga.MustRegister(reg, saga.Action[*sale, reserve, int]{
 		Code:       "reserve-stock",
@@ -47,8 +51,8 @@ func (e *Env) Shop() *Shop {
 	})
 	var err error
 	// Use one worker: two could each leave a due saga to the other, and end the pass early.
-	relay := saga.RelayConfig{Concurrency: 1, Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}
-	if s.x, err = saga.New(saga.Config{Pool: e.Pool, Registry: reg, Durable: true, Relay: relay, Logger: zerolog.Nop()}); err != nil {
+	relay := saga.RelayConfig{Concurrency: 1, Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond, RetryFor: mesh.Off}
+	if s.x, err = saga.New(saga.Config{Pool: e.Pool, Registry: reg, Relay: relay, Logger: zerolog.Nop()}); err != nil {
 		e.tb.Fatal(err)
 	}
 	return s

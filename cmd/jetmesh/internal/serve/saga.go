@@ -21,7 +21,7 @@ type sagaSettings struct{ orphanAfter, retention time.Duration }
 const DefaultOrphanAfter = time.Hour
 
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
-	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", DefaultOrphanAfter, "how long the role saga waits for a service to take a due saga; five passes later the saga is dead")
+	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", DefaultOrphanAfter, "how long the role saga waits for a service to take a due saga; a saga that no service undoes is dead after about a day")
 	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were undone (default 168h); negative: forever")
 }
 
