@@ -78,18 +78,18 @@ type merged struct {
 // inherit fills in the mesh's defaults. Before merging, they would collide with a sibling handler's settings.
 func (s *merged) inherit(cfg Config) {
 	s.SetsConcurrency = s.Concurrency != 0
-	if !s.hasUserHandlers {
-		if len(s.Databases) > 0 { // a flow runner, which gives a callback a third of its Timeout
-			s.Timeout = cmp.Or(s.Timeout, 3*defaults.Timeout)
+	switch {
+	case s.hasUserHandlers:
+		s.Timeout = cmp.Or(s.Timeout, defaults.Timeout)
+		if !s.Tap {
+			s.FairBy = cmp.Or(s.FairBy, cfg.Defaults.Tenant)
 		}
+	case len(s.Databases) > 0: // a flow runner, which gives a callback a third of its Timeout
+		s.Timeout = cmp.Or(s.Timeout, 3*defaults.Timeout)
+	default:
 		return
 	}
-	s.Timeout = cmp.Or(s.Timeout, defaults.Timeout)
-	if s.Tap {
-		return
-	}
-	s.FairBy = cmp.Or(s.FairBy, cfg.Defaults.Tenant)
-	if s.MaxRetries == 0 {
+	if s.MaxRetries == 0 && !s.Tap {
 		s.RetryFor = cmp.Or(s.RetryFor, cfg.RetryFor, defaults.RetryFor)
 	}
 }

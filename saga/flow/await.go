@@ -62,8 +62,7 @@ func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true;
 
 // AllowMore declares that further events of the topic are normal, as with an order's second parcel. Once one has
 // taken the step, the others neither reach [Runner].Late nor flag the flow. An undone flow still passes them to Late if the
-// step has [AwaitStep.UndoInLate], or was never done. It is flagged if it could not keep them all. With [mesh.Defaults],
-// that flag needs UndoInLate.
+// step has [AwaitStep.UndoInLate], or was never done. It is flagged if it could not keep them all.
 func (s AwaitStep[S, T]) AllowMore() AwaitStep[S, T] { s.event.AllowMore = true; return s }
 
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.

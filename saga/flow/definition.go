@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/saga"
 )
@@ -25,7 +26,8 @@ type Definition[S any] struct {
 
 	// MaxAttempts is how many times a stalled flow tries to go on before it is dead. A flow stalls if a function of the
 	// definition or its runner fails, or if the process does not know its step. The pauses double from 1 s to 5 min.
-	// Default 20, which takes about an hour.
+	// By default a flow tries for 23 h, and at least [DefaultMaxAttempts] times. After a [mesh.Permanent] error of Done,
+	// Undone or Late, only those attempts count, which take about an hour.
 	MaxAttempts int
 	// Retention is how long a finished flow is kept; default 7 days. Its id cannot be reused until then. An awaited
 	// event that comes later is dropped, and does not reach Late. A dead flow is never purged. A higher value also
@@ -52,6 +54,9 @@ type Definition[S any] struct {
 	Convert func(stored json.RawMessage) (S, error)
 }
 
+// DefaultMaxAttempts is the least number of attempts of a stalled flow whose [Definition] sets no MaxAttempts.
+const DefaultMaxAttempts = 20
+
 const (
 	maxName     = bounds.MaxConsumer - len("flow-")
 	maxSteps    = flowstate.MaxSteps
@@ -61,9 +66,12 @@ const (
 // compile fills in the defaults, and reports all mistakes at once.
 func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	def := &flowstate.Definition{
-		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, 20),
+		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, DefaultMaxAttempts),
 		Retention: cmp.Or(d.Retention, saga.DefaultRetention), BarrierRetention: cmp.Or(d.BarrierRetention, 4*saga.DefaultRetention),
 		DataVersion: d.Version, Upgrade: d.upgrade, Read: d.read, Blank: blankFields[S],
+	}
+	if d.MaxAttempts == 0 {
+		def.RetryFor = defaults.RetryFor
 	}
 	errs := []error{checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
 	errs = append(errs, check.Retention("Retention", def.Retention), check.Retention("BarrierRetention", def.BarrierRetention))

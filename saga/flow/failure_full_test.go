@@ -93,20 +93,6 @@ func TestDoneThatHangsMakesTheFlowDead(t *testing.T) {
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond}
 	w.Handle(append(w.participants(), sub)...)
 	w.start(def, "A", "book")
-	w.await("A", "dead charge code_failed")
-}
-
-func TestDoneThatHangsWithDefaultsNamesTheTimeout(t *testing.T) {
-	w, def := newWorld(t), define(chargeStep)
-	w.Mesh.Defaults = mesh.Defaults{Tenant: "tenant"}
-	def.MaxAttempts = 1
-	orders := w.runner(def)
-	orders.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
-	sub := orders.Subscription()
-	sub.Timeout = 3 * time.Second
-	sub.Backoff = mesh.Backoff{Base: time.Millisecond}
-	w.Handle(append(w.participants(), sub)...)
-	w.start(def, "A", "book")
 	if r := w.await("A", "dead charge code_failed"); !strings.Contains(r.Error, "subscription's Timeout") {
 		t.Errorf("the error is %q", r.Error)
 	}

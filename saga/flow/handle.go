@@ -63,6 +63,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	a := ctx.Value(attemptKey{}).(*attempt)
 	m := message(d, row.Now, meshNow)
 	m.Failure = a.failure
+	m.Permanent = a.permanent
 	m.Restored = restored
 	switch {
 	case m.Type == flowstate.TypeTimer:
@@ -110,7 +111,6 @@ func logStall(ctx context.Context, f *flowstate.Flow) {
 // its events.
 func (h *handler[S, Tx]) next(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (flowstate.Result, error) {
 	def := h.Definition.advised(ctx, *h.def)
-	def.MayDropAllowed = true
 	result := flowstate.Next(def, f, m)
 	if result.Call != flowstate.Undone || m.Unwatched {
 		return result, nil

@@ -20,15 +20,15 @@ import (
 
 // One tenant's gateway hangs for its 100 renewals, while another tenant renews 700 subscriptions.
 func TestSoakHangingTenantUndoesNoOtherTenantsFlow(t *testing.T) {
-	for _, release := range []string{"", "0.7"} {
-		t.Run("release "+release, func(t *testing.T) {
+	for _, setting := range []string{"FairBy", "Tenant"} {
+		t.Run(setting, func(t *testing.T) {
 			t.Parallel()
-			faketime.Run(t, meshtest.Migrate, func(t *testing.T) { renewBesideAHangingTenant(t, release) })
+			faketime.Run(t, meshtest.Migrate, func(t *testing.T) { renewBesideAHangingTenant(t, setting) })
 		})
 	}
 }
 
-func renewBesideAHangingTenant(t *testing.T, release string) {
+func renewBesideAHangingTenant(t *testing.T, setting string) {
 	const hanging, healthy = 100, 700
 	w := worldOn(t, meshtest.New(t))
 	w.Mesh.DrainTimeout = time.Second
@@ -51,10 +51,8 @@ func renewBesideAHangingTenant(t *testing.T, release string) {
 		flow.Handle(box, charge, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[item]) (string, error) { return "R", gateway(ctx) }),
 		flow.HandleUndoAlways(box, refund, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[item]) error { return gateway(ctx) }),
 	}
-	if release == "" {
+	if setting == "FairBy" {
 		bank[0].FairBy = "tenant"
-		bank[0].Timeout = 30 * time.Second
-		bank[0].RetryFor = 23 * time.Hour
 	} else {
 		w.Mesh.Defaults = mesh.Defaults{Tenant: "tenant"}
 	}

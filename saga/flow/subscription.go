@@ -82,8 +82,9 @@ func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
 
 // An attempt passes facts between neverDeadLetter and the handler. It travels in the context, through outbox.Handle.
 type attempt struct {
-	appWork string // the application's work that this transaction has begun, such as "Done"; gets the blame for an error
-	failure string // how that work failed in the previous transaction
+	appWork   string // the application's work that this transaction has begun, such as "Done"; gets the blame for an error
+	failure   string // how that work failed in the previous transaction
+	permanent bool   // that failure is a mesh.Permanent
 }
 
 type attemptKey struct{}
@@ -112,7 +113,7 @@ func neverDeadLetter(once mesh.Handler) mesh.Handler {
 		var first attempt
 		err := run(&first)
 		if err != nil && first.appWork != "" {
-			err = run(&attempt{failure: first.appWork + ": " + errortext.Of(err)})
+			err = run(&attempt{failure: first.appWork + ": " + errortext.Of(err), permanent: errors.As(err, new(*mesh.PermanentError))})
 		}
 		if err == nil {
 			return nil

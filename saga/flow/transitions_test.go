@@ -231,25 +231,24 @@ func TestUpdatedFlowRecognizesItsStepBesideAnAppendedTwin(t *testing.T) {
 	}
 }
 
-func TestWithDefaultsNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T) {
+func TestDroppedAllowedEventsFlagOnlyAnUndoneFlow(t *testing.T) {
 	t.Parallel()
 	paid, scanned := await("paid"), await("scanned").AllowMore()
-	for _, n := range []int{25, 450} {
+	for n, afterTheEnd := range map[int]string{25: "undone", 450: "undone mismatch"} {
 		scans := "scanned:1 " + strings.Repeat("scanned:2 ", n)
 		for name, c := range map[string]struct {
 			steps              steps
 			play, late, ending string
 		}{
-			"cancelled":           {steps{paid, scanned}, scans + "cancel", "too_late:1", "undone"},
-			"after the end":       {steps{paid, scanned}, "cancel " + scans + "paid:3", "too_late:3", "undone"},
+			"cancelled":           {steps{paid, scanned}, scans + "cancel", "too_late:1", "undone mismatch"},
+			"after the end":       {steps{paid, scanned}, "cancel " + scans + "paid:3", "too_late:3", afterTheEnd},
 			"passed over":         {steps{scanned.If(never), paid}, scans + "paid:3", "passed_over:1", "done"},
-			"beside another type": {steps{paid.AllowMore().UndoInLate(), await("packed"), scanned}, scans + "paid:3 paid:4 cancel", "second_event:4", "undone"},
+			"beside another type": {steps{paid.AllowMore().UndoInLate(), await("packed"), scanned}, scans + "paid:3 paid:4 cancel", "second_event:4", "undone mismatch"},
 			"UndoInLate, done":    {steps{scanned.UndoInLate(), paid}, scans + "paid:3", "", "done"},
 			"UndoInLate, undone":  {steps{paid, scanned.UndoInLate()}, scans + "cancel", "too_late:1", "undone mismatch"},
 			"without AllowMore":   {steps{paid, await("scanned")}, scans + "cancel", "too_late:1", "undone mismatch"},
 		} {
 			s := startScript(t, c.steps...)
-			s.def.MayDropAllowed = true
 			if got := s.play(c.play); !strings.Contains(got, c.late) || !strings.HasSuffix(" "+got, " "+c.ending) {
 				t.Errorf("%s, %d events: got %q, want %q and %q", name, n, got, c.late, c.ending)
 			}

@@ -17,7 +17,7 @@ import (
 
 func TestCancelledFlowIsNotFlaggedForManyAllowedEvents(t *testing.T) {
 	t.Parallel()
-	const wantProblem = ""
+	const "mismatch" = ""
 	env := outboxtest.New(t, outboxtest.Config{})
 	steps := []flow.Step[int]{flow.Sleep[int](time.Hour), flow.Await[int](shipped).AllowMore()}
 	runner := flow.New(env.Outbox, flow.Definition[int]{Name: "delivery", Steps: steps})
@@ -44,7 +44,7 @@ func TestCancelledFlowIsNotFlaggedForManyAllowedEvents(t *testing.T) {
 	if err := env.Pool.QueryRow(t.Context(), `select coalesce(problem, '') from mesh.flow`).Scan(&problem); err != nil {
 		t.Fatal(err)
 	}
-	if problem != wantProblem || !gotFirst.Load() {
+	if problem != "mismatch" || !gotFirst.Load() {
 		t.Errorf("the flow has the problem %q; Late got the first event: %t", problem, gotFirst.Load())
 	}
 }

@@ -1,6 +1,7 @@
 package sagatest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,11 +31,13 @@ type Flows[S any] struct {
 
 // RunFlows runs the runner's subscription in env. Its client must use the database and the schema of env. Give real
 // participants to [outboxtest.Env.Handle], and answer for the others with [Reply], [Refuse] and [ReplyToUndo].
+// A stalled flow is dead after its MaxAttempts, by default [flow.DefaultMaxAttempts], instead of trying for 23 h.
 func RunFlows[S, Tx any](tb testing.TB, env *outboxtest.Env, runner flow.Runner[S, Tx]) *Flows[S] {
 	tb.Helper()
 	if schema := runner.Outbox.Schema(); schema != env.Schema {
 		tb.Fatalf("sagatest: definition %s has the schema %s, and the Env %s: set outboxtest.Config.Schema", runner.Definition.Name, schema, env.Schema)
 	}
+	runner.Definition.MaxAttempts = cmp.Or(runner.Definition.MaxAttempts, flow.DefaultMaxAttempts)
 	env.Handle(runner.Subscription())
 	return &Flows[S]{tb: tb, env: env, def: runner.Definition}
 }

@@ -21,8 +21,8 @@
 // a certain refusal for a flow that is undone anyway needs nobody's attention.
 //
 // A flow stalls if the process does not know its step, cannot read its data, or if a function of the application fails.
-// A stalled flow keeps the answers that it has received, and tries again when its timer fires. After MaxAttempts it is
-// dead, unless it only waits for the code that knows its data's version.
+// A stalled flow keeps the answers that it has received, and tries again when its timer fires. After MaxAttempts and
+// RetryFor it is dead, unless it only waits for the code that knows its data's version.
 //
 // A flow stores the names of all its steps when it starts, so a deploy cannot change their order. It stores each
 // request together with its undo when it sends the request, so undoing needs no definition.

@@ -48,7 +48,7 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 		l = LooseEnd{Key: "overflow", Mismatch: overflowText}
 	case t.undoesInLate(t.stepNamed(l.Step)):
 		l = t.overflowOfAllowed(l)
-	case t.notesDropped():
+	case t.Cause != nil || !t.State.Finished(): // the flow may end undone
 		l = droppedLike(l)
 	default:
 		return
@@ -78,12 +78,6 @@ func (t *transition) overflowOfAllowed(l LooseEnd) LooseEnd {
 		return LooseEnd{Key: "overflow of allowed events", Mismatch: overflowText, IfUndone: true}
 	}
 	return LooseEnd{Key: "overflow", Mismatch: overflowText}
-}
-
-// notesDropped reports whether dropping an event with AllowMore, but without UndoInLate, may flag the flow.
-func (t *transition) notesDropped() bool {
-	mayBeUndone := t.Cause != nil || !t.State.Finished()
-	return mayBeUndone && !t.def.MayDropAllowed
 }
 
 // droppedLike returns the loose end that stands for the dropped events of l's step and type.

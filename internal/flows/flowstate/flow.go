@@ -28,7 +28,7 @@ func States() []State { return []State{Running, Undoing, Done, Undone, Dead, Res
 func (s State) Finished() bool { return s == Done || s == Undone || s == Resolved }
 
 // Problems say why a flow is stalled, dead or flagged. UnknownStep, CodeFailed and DataChanged first stall a flow,
-// which dies after MaxAttempts. NewerData stalls it for as long as it takes.
+// which dies after MaxAttempts and RetryFor. NewerData stalls it for as long as it takes.
 const (
 	UnknownStep  = "unknown_step"   // no process knows the step
 	CodeFailed   = "code_failed"    // a function of the definition or its runner fails
@@ -87,6 +87,8 @@ type Flow struct {
 	StartedAt time.Time `json:"startedAt"`
 	BeganAt   time.Time `json:"beganAt,omitzero"` // when the transaction of Start began, or its handler's event happened
 	Since     time.Time `json:"since"`            // when the flow began to wait for its step or undo, died, or finished
+	// FailingSince is when the first of the Attempts failed.
+	FailingSince time.Time `json:"failingSince,omitzero"`
 
 	Retention        time.Duration `json:"retention"`
 	BarrierRetention time.Duration `json:"barrierRetention"`

@@ -78,8 +78,8 @@ type Definition struct {
 	// Blank returns known plus the fields of the type that are missing from data. It is optional.
 	Blank   func(data json.RawMessage, known []string) []string
 	HasLate bool // the runner has a function for loose ends
-	// MayDropAllowed means that dropped events with AllowMore flag the flow only if their step has UndoInLate.
-	MayDropAllowed bool
+	// RetryFor keeps a stalled flow trying beyond MaxAttempts, until this long after its first failure.
+	RetryFor time.Duration
 }
 
 // A StepDefinition has either Events, or To and Request, or a Kind. All other functions are optional.
@@ -228,6 +228,8 @@ type Message struct {
 	// Failure is set when a message is handled a second time because the first result could not be committed, and holds
 	// that error. The flow then records the message, but stalls before it sends or calls anything.
 	Failure string
+	// Permanent means that the application has marked the Failure as one that RetryFor does not cover.
+	Permanent bool
 }
 
 // A Result lists the work that one transaction must do. If Flow.Timer has changed, the transaction must also cancel the

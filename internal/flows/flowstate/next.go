@@ -112,6 +112,9 @@ func newTransition(def *Definition, f Flow, m Message) *transition {
 }
 
 func (t *transition) result() Result {
+	if t.Attempts == 0 {
+		t.FailingSince = time.Time{}
+	}
 	return Result{Flow: t.Flow, Changed: true, Stalled: t.stalled, Call: t.call, Late: t.late, Send: t.send}
 }
 
@@ -151,7 +154,12 @@ func (t *transition) stall(problem, text string) {
 	}
 	t.Attempts++
 	t.stalled = t.Attempts == 1
-	if t.Attempts >= t.def.MaxAttempts && problem != NewerData {
+	if t.stalled || t.FailingSince.IsZero() {
+		t.FailingSince = t.m.Now
+	}
+	text = errortext.Clean(text)
+	withinRetryFor := t.def.RetryFor > 0 && !t.m.Permanent && t.m.Now.Sub(t.FailingSince) < t.def.RetryFor
+	if t.Attempts >= t.def.MaxAttempts && !withinRetryFor && problem != NewerData {
 		t.die(problem, text)
 		return
 	}
