@@ -153,7 +153,8 @@ func query[T any](w *world, sql string, args ...any) T {
 	return v
 }
 
-// toTheEnd runs the relay until every saga has ended. It fails the test if that takes too many passes.
+// toTheEnd runs the relay until every saga has ended. A day goes by after each pass, so that a failing undo outlives
+// RetryFor. It fails the test if that takes too many passes.
 func (w *world) toTheEnd(r *saga.Relay) (total saga.Stats) {
 	w.t.Helper()
 	const open = `select count(*) from mesh.saga where outcome in ('running', 'aborting')`
@@ -171,6 +172,7 @@ func (w *world) toTheEnd(r *saga.Relay) (total saga.Stats) {
 			checked("relay-finishes")
 			return total
 		}
+		w.exec(`update mesh.saga set created_at = created_at - interval '1 day' where outcome = 'aborting'`)
 	}
 	w.t.Errorf("invariant relay-finishes: %d sagas have not ended", query[int64](w, open))
 	return total

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
 	"jetmesh/saga"
 )
 
@@ -20,7 +21,7 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	o := w.fail(ok, undoFails)
-	r := w.relay()
+	r := w.relay(func(c *saga.RelayConfig) { c.RetryFor = mesh.Off })
 	id := query[string](w, `select id::text from mesh.saga where name = $1`, o.ID)
 	for pass := 1; pass <= saga.MaxPasses; pass++ {
 		w.expire()

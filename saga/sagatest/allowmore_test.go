@@ -15,9 +15,8 @@ import (
 	"jetmesh/saga/sagatest"
 )
 
-func TestCancelledFlowIsNotFlaggedForManyAllowedEvents(t *testing.T) {
+func TestCancelledFlowIsFlaggedForDroppedEvents(t *testing.T) {
 	t.Parallel()
-	const "mismatch" = ""
 	env := outboxtest.New(t, outboxtest.Config{})
 	steps := []flow.Step[int]{flow.Sleep[int](time.Hour), flow.Await[int](shipped).AllowMore()}
 	runner := flow.New(env.Outbox, flow.Definition[int]{Name: "delivery", Steps: steps})

@@ -48,7 +48,7 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 		l = LooseEnd{Key: "overflow", Mismatch: overflowText}
 	case t.undoesInLate(t.stepNamed(l.Step)):
 		l = t.overflowOfAllowed(l)
-	case t.Cause != nil || !t.State.Finished(): // the flow may end undone
+	case t.mayEndUndone():
 		l = droppedLike(l)
 	default:
 		return
@@ -79,6 +79,8 @@ func (t *transition) overflowOfAllowed(l LooseEnd) LooseEnd {
 	}
 	return LooseEnd{Key: "overflow", Mismatch: overflowText}
 }
+
+func (t *transition) mayEndUndone() bool { return t.Cause != nil || !t.State.Finished() }
 
 // droppedLike returns the loose end that stands for the dropped events of l's step and type.
 func droppedLike(l LooseEnd) LooseEnd {

@@ -90,7 +90,7 @@ func (t *transition) handleEvent() {
 		switch {
 		case t.undoesInLate(s):
 			t.reportLooseEnd(t.overflowOfAllowed(spare))
-		case t.notesDropped():
+		case t.mayEndUndone():
 			t.reportLooseEnd(droppedLike(spare))
 		}
 		return
