@@ -148,7 +148,7 @@ func TestRegistryRejectsInvalidActionsAndRequirements(t *testing.T) {
 	refused("a wrong aggregate", saga.Execute(t.Context(), w.executor(), s), "is for aggregates of type *saga_test.order")
 	refused("no Save", saga.Execute(t.Context(), w.executor(), saga.Work[*order]{Aggregate: o}), "no Save")
 	_, err := saga.New(saga.Config{Schema: "No", Lease: 1})
-	refused("a wrong Config", err, "Pool or Transactor is missing\nLease must be at least 1 s\n")
+	refused("a wrong Config", err, "Pool is missing\nLease must be at least 1 s\n")
 	_, err = saga.NewRelay(saga.RelayConfig{DeadConsumer: "a b"})
 	refused("a wrong RelayConfig", err, "DeadConsumer")
 }

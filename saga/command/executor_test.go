@@ -87,10 +87,11 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		}
 		return nil
 	}
-	x, _ := e.execute(never(), command.On("payment", "payment.refund", handle))
+	impatient := never()
+	impatient.AwaitHandler = mesh.Off
+	x, _ := e.execute(impatient, command.On("payment", "payment.refund", handle))
 	// The short timeout is for those alone that run into it: after a stall any other failure would count as a timeout.
 	cfg := never()
-	cfg.AwaitHandler = mesh.Off
 	cfg.Timeout = 300 * time.Millisecond
 	hasty, _ := e.execute(cfg, command.On("hasty", "payment.refund", handle))
 	timeout, hanging := doing("timeout"), doing("hang")

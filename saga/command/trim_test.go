@@ -62,7 +62,9 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	if again, err := e.Enqueue(t.Context(), large(0)); err != nil || !again.Existed {
 		t.Errorf("one that exists: %+v, %v", again, err)
 	}
-	e.execute(quick(), command.OnRaw("payment", "payment.refund", func(context.Context, command.Delivery[[]byte]) error { return nil }))
+	cfg := quick()
+	cfg.SweepInterval = time.Hour // so that only the sweeper below trims
+	e.execute(cfg, command.OnRaw("payment", "payment.refund", func(context.Context, command.Delivery[[]byte]) error { return nil }))
 	v := command.NewView(e.m, e.log)
 	e.run("view", v.Run)
 	succeeded := func() (ids []string) { return all(t, v, command.Filter{Status: command.StatusSucceeded}, 200) }

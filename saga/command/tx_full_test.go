@@ -20,7 +20,9 @@ func TestBridgeIsIdempotent(t *testing.T) {
 	t.Parallel()
 	e, db := withDatabase(t)
 	executed := make(chan string, 100)
-	e.execute(quick(), command.OnRaw("payment", mesh.AnyType, func(_ context.Context, d command.Delivery[[]byte]) error {
+	_, m := e.mesh(mesh.Config{})
+	m.Handle(command.Bridge(e.Commands)) // m never runs, so the only bridge is the child's
+	e.executeOn(m, quick(), command.OnRaw("payment", mesh.AnyType, func(_ context.Context, d command.Delivery[[]byte]) error {
 		executed <- d.ID
 		return nil
 	}))
