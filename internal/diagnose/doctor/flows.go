@@ -71,7 +71,7 @@ func flowFinding(g flowstore.Group) Finding {
 		}
 	case g.Condition == flowstore.Stalled:
 		found += ": a function of the definition fails"
-		advice = "fix the function: the flows try again, and are dead after MaxAttempts"
+		advice = "fix the function: the flows try again, by default for 23 hours, and are then dead"
 	default:
 		found += ", the first of " + first.Problem
 		advice = "fix the cause and retry the flows, or finish their work by hand and resolve them"

@@ -398,7 +398,7 @@
   note: "Postgres is unreachable, or the schema is not migrated."
 - lines:
     - "a flow has stalled"
-  note: "The flow tries again, and is dead once it has tried `MaxAttempts` times. See [Stuck flows](docs/operating/runbook.md#stuck-flows)."
+  note: "The flow tries again, by default for 23 hours, and is then dead. See [Stuck flows](docs/operating/runbook.md#stuck-flows)."
 - lines:
     - "a flow waits for newer code"
   note: "The flow's data has a higher [version](docs/reference/flows.md#versions-of-the-data) than this process knows. That is normal during a deploy."
