@@ -66,6 +66,11 @@ func (b *Binding) Names() (names []string) {
 // Lists reports whether a database may take the events.
 func (b *Binding) Lists(d *Database) bool { return slices.ContainsFunc(b.Databases, d.is) }
 
+// admitsAll reports whether all the databases are listed, and none knows of a binding that outranks b.
+func (b *Binding) admitsAll(databases []*Database) bool {
+	return !slices.ContainsFunc(databases, func(d *Database) bool { return !b.Lists(d) || d.Stored.outranks(b) })
+}
+
 // restoreFrom takes a database's copy of the binding, if that outranks b.
 func (b *Binding) restoreFrom(d *Database) {
 	if d.Stored.outranks(b) {

@@ -73,11 +73,15 @@ func (k *Keeper) Check(ctx context.Context) error {
 	}
 	var wait *roster.Wait
 	var failure error
+	var before Binding
 	b, err := kv.Change(ctx, k.Bucket, floors.Binding.Key(k.Subscription), func(b *Binding, _ bool) bool {
-		before := b.clone()
+		before = b.clone()
 		wait, failure = k.admit(ctx, b, databases)
 		return failure == nil && !b.equals(&before)
 	})
+	if err != nil && wait == nil && before.admitsAll(databases) {
+		b, err = before, nil // a full bucket must not stop a listed database
+	}
 	if err := errors.Join(err, failure); err != nil {
 		return err
 	}
