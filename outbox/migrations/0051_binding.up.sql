@@ -40,7 +40,7 @@ begin
     return (
         select json_build_object('id', b.id, 'stored', b.document, 'home', schema_name || '@' || {{schema}}.home(), 'name', current_database() || '.' || schema_name,
             'source', (select source_id from {{schema}}.meta where home = {{schema}}.home()),
-            'sources', (select former_sources || source_id from {{schema}}.meta),
+            'sources', (select original_sources || former_sources || source_id from {{schema}}.meta),
             'mark', (select id from {{schema}}.mark order by counter desc, id limit 1),
             'hasNotes', b.document is null and exists (select from {{schema}}.inbox i where i.subscription = name))
         from {{schema}}.binding b where b.subscription = name);

@@ -43,8 +43,8 @@ func (s *subject) division() {
 		switch {
 		case w.Error != "":
 			why = "it is bound to " + w.BoundTo + ", and the process cannot tell which database it uses: " + w.Error
-		case w.MayReplace:
-			why += ", which is a copy of that"
+		case w.IsCopy:
+			why += "; one is a copy of the other"
 		}
 		s.add(Condition{
 			State: Divided, Level: attentionIf(!w.MayReplace || s.Now.Sub(w.Since) >= UnservedAfter), Since: w.Since, Remedy: w.Remedy(),

@@ -23,19 +23,21 @@ func (k *Keeper) admit(ctx context.Context, b *Binding, databases []*Database) (
 	if b.Since.IsZero() {
 		b.Since = now
 	}
+	if elsewhere, err := k.ranOnlyElsewhere(ctx, b, databases); elsewhere || err != nil {
+		return &roster.Wait{Database: databases[0].Name, BoundTo: "the database that has run it so far"}, err
+	}
 	members := slices.Clone(b.Databases)
 	var strangers []*Database
 	for _, d := range databases {
 		i := slices.IndexFunc(b.Databases, d.is)
 		joins := len(b.Databases) == 0
-		if i < 0 && !joins && b.ChosenAt.IsZero() {
-			var err error
-			if joins, err = k.ranBefore(ctx, d); err != nil {
+		if i < 0 && !joins {
+			i = originalOf(d, members, databases)
+			ran, err := k.ranBefore(ctx, d, i >= 0)
+			if err != nil {
 				return nil, err
 			}
-		}
-		if i < 0 && !joins {
-			i = originalOf(d, b, databases)
+			joins = ran && b.ChosenAt.IsZero()
 		}
 		switch {
 		case joins:
@@ -62,24 +64,57 @@ func (k *Keeper) admit(ctx context.Context, b *Binding, databases []*Database) (
 	return nil, nil
 }
 
+// waitFor adds the homes if the names do not tell the databases apart.
 func (k *Keeper) waitFor(b *Binding, d *Database) *roster.Wait {
-	return &roster.Wait{Database: d.Name, BoundTo: strings.Join(b.Names(), " and ")}
+	own, names := d.Name, b.Names()
+	for i, m := range b.Databases {
+		if m.Name == d.Name {
+			own = d.Name + " (server/oid " + homeWithoutSchema(d.Home) + ")"
+			names[i] += " (server/oid " + homeWithoutSchema(m.Home) + ")"
+		}
+	}
+	return &roster.Wait{Database: own, BoundTo: strings.Join(names, " and ")}
 }
 
-// ranBefore reports whether a database that meets the binding for the first time has run the subscription.
-func (k *Keeper) ranBefore(ctx context.Context, d *Database) (bool, error) {
-	if d.Stored != nil || d.HasNotes || d.Mark == "" {
-		return d.HasNotes, nil
+// ranBefore reports whether a database that meets the binding for the first time has run the subscription. A copy's notes
+// may be its original's.
+func (k *Keeper) ranBefore(ctx context.Context, d *Database, isCopy bool) (bool, error) {
+	switch {
+	case d.HasNotes && !isCopy:
+		return true, nil
+	case d.Stored != nil || d.Mark == "":
+		return false, nil
 	}
 	return marks.In(k.Bucket, k.Bus.Now).HasRun(ctx, d.Mark, homeWithoutSchema(d.Home), k.Subscription)
 }
 
+// ranOnlyElsewhere reports whether the first place belongs to a database that runs the subscription without a binding, as
+// during an upgrade.
+func (k *Keeper) ranOnlyElsewhere(ctx context.Context, b *Binding, databases []*Database) (bool, error) {
+	if len(b.Databases) > 0 || !b.ChosenAt.IsZero() || slices.ContainsFunc(databases, func(d *Database) bool { return d.HasNotes }) {
+		return false, nil
+	}
+	all := marks.Keeper{Store: marks.In(k.Bucket, k.Bus.Now)}
+	runs, err := k.Lists.runs.get(ctx, all.Runs)
+	elsewhere := false
+	for _, r := range runs {
+		if r.Subscription != k.Subscription || r.EndedBefore(k.Bus.Now()) {
+			continue
+		}
+		if slices.ContainsFunc(databases, func(d *Database) bool { return d.Mark == r.Mark }) {
+			return false, err
+		}
+		elsewhere = true
+	}
+	return elsewhere, err
+}
+
 // originalOf returns the place of the member that d is a copy of, or -1. A member that the process uses too is not replaced.
-func originalOf(d *Database, b *Binding, all []*Database) int {
-	if i := slices.IndexFunc(b.Databases, func(m Member) bool { return m.ID == d.ID }); i >= 0 && !uses(all, b.Databases[i]) {
+func originalOf(d *Database, members []Member, all []*Database) int {
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == d.ID && !uses(all, m) }); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(b.Databases, func(m Member) bool { return d.descendsFrom(m) && !uses(all, m) })
+	return slices.IndexFunc(members, func(m Member) bool { return d.descendsFrom(m) && !uses(all, m) })
 }
 
 func uses(databases []*Database, m Member) bool {
@@ -96,6 +131,7 @@ func (k *Keeper) awaitOriginal(ctx context.Context, b *Binding, original Member,
 		return nil, err
 	}
 	wait := k.waitFor(b, d)
+	wait.IsCopy = true
 	if replaced || slices.Contains(b.Rivals, d.Home) {
 		return wait, nil
 	}
@@ -103,13 +139,13 @@ func (k *Keeper) awaitOriginal(ctx context.Context, b *Binding, original Member,
 		return nil, nil
 	}
 	now := k.Bus.Now()
-	processes, err := roster.List(ctx, k.Bucket, now)
+	processes, err := k.Lists.processes.get(ctx, func(ctx context.Context) ([]roster.Process, error) { return roster.List(ctx, k.Bucket, now) })
 	if err != nil {
 		return nil, err
 	}
 	answered := roster.LastAnswer(processes, k.Subscription, original.Home, now)
 	switch earlier := k.Wait(); {
-	case earlier != nil && answered.After(earlier.Since.Add(listedAfter)):
+	case earlier != nil && answered.After(earlier.Since.Add(roster.DeployGrace)):
 		b.Rivals = append(b.Rivals, d.Home)
 	case now.Sub(answered) < roster.StaleAfter || now.Sub(original.At) < listedAfter:
 		wait.MayReplace = true

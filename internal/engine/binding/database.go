@@ -16,7 +16,7 @@ type Database struct {
 	Home     string   // the inbox's name, which a logical copy does not inherit
 	Name     string   // database.schema
 	Source   string   // the outbox's source id; "" in a copy that has no id of its own
-	Sources  []string // the present and former source ids, as they are stored
+	Sources  []string // the present, former and original source ids, as they are stored
 	Mark     string   // the id of its mark
 	HasNotes bool     // of the subscription; false once Stored is set
 	Stored   *Binding // nil until the database has first looked at the binding
@@ -28,10 +28,23 @@ type Database struct {
 
 const keepBinding = `select {{schema}}.keep_binding($1, nullif($2::text, '')::jsonb)::text`
 
+// ask calls keep_binding. It does not wait beyond ctx, which lib/pq ignores on a silent connection.
+func ask(ctx context.Context, conn marks.Database, subscription, document string) (string, error) {
+	var text string
+	done := make(chan error, 1)
+	go func() { done <- conn.QueryRow(ctx, keepBinding, []any{subscription, document}, &text) }()
+	select {
+	case err := <-done:
+		return text, err
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
 // Identify asks a database who it is.
 func Identify(ctx context.Context, conn marks.Database, subscription string) (*Database, error) {
-	var text string
-	if err := conn.QueryRow(ctx, keepBinding, []any{subscription, ""}, &text); err != nil {
+	text, err := ask(ctx, conn, subscription, "")
+	if err != nil {
 		return nil, fmt.Errorf("identify the database of %s: %w", subscription, err)
 	}
 	d := &Database{conn: conn, subscription: subscription}
@@ -46,7 +59,7 @@ func (d *Database) store(ctx context.Context, b *Binding) error {
 	if b.equals(d.Stored) {
 		return nil
 	}
-	if err := d.conn.QueryRow(ctx, keepBinding, []any{d.subscription, string(b.encode())}, new(string)); err != nil {
+	if _, err := ask(ctx, d.conn, d.subscription, string(b.encode())); err != nil {
 		return fmt.Errorf("store the binding of %s in %s: %w", d.subscription, d.Name, err)
 	}
 	return nil

@@ -9,7 +9,7 @@
 //
 // # Who is listed
 //
-//	the first database
+//	the first database                                        unless the marks show that only others run the subscription
 //	one that ran the subscription before it had a binding     until an operator has chosen
 //	a further one of a process that has a listed database     if no listed one has its event types
 //	the one that an operator has chosen                       in place of all others
@@ -20,6 +20,6 @@
 //
 // A dump, or a database made from a template, has its original's ids and another home. It may be a replacement or a rival.
 // It takes its original's place once it is adopted, if a process's pool was switched to it, or if no process works on the
-// original. But if the original has answered a process since the copy began to wait, the two run side by side. Then only
-// an adoption or an operator's choice ends the wait.
+// original. But if the original still answers a process when the copy has waited for longer than a deploy takes, the two
+// run side by side. Then only an adoption or an operator's choice ends the wait.
 package binding

@@ -22,6 +22,7 @@ import (
 type Keeper struct {
 	Bus          *bus.Bus
 	Bucket       *kv.Bucket
+	Lists        *Lists
 	Subscription string
 	Routes       map[string]sibling.Database // by "consumer type"; none is Shared
 

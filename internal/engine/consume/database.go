@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -28,9 +29,9 @@ const (
 // A process that must wait has no runner, and so holds neither messages nor a lease. If the database does not answer, the
 // runner starts and reports the outage, but hands its events back until the process is admitted.
 type databaseBinding struct {
-	pool   *Pool
-	keeper *binding.Keeper
-	wake   retry.Signal
+	pool     *Pool
+	keeper   *binding.Keeper
+	wake     retry.Signal
 	heldBack atomic.Bool // an event was handed back since the last check
 
 	logged   roster.Wait
@@ -39,6 +40,7 @@ type databaseBinding struct {
 
 func (pool *Pool) makeBindings(subs []*Subscription) {
 	pool.bindings = map[string]*databaseBinding{}
+	lists := new(binding.Lists)
 	for _, s := range subs {
 		routes := map[string]sibling.Database{}
 		for r, db := range s.Databases {
@@ -47,7 +49,7 @@ func (pool *Pool) makeBindings(subs []*Subscription) {
 			}
 		}
 		if len(routes) > 0 && !s.AnyDatabase {
-			keeper := &binding.Keeper{Bus: pool.bus, Bucket: pool.registry.Checkpoints.Bucket, Subscription: s.Name, Routes: routes}
+			keeper := &binding.Keeper{Bus: pool.bus, Bucket: pool.registry.Checkpoints.Bucket, Lists: lists, Subscription: s.Name, Routes: routes}
 			pool.bindings[s.Name] = &databaseBinding{pool: pool, keeper: keeper, wake: retry.NewSignal()}
 			pool.keepers.NoteConsumers(s.Name, nil)
 		}
@@ -157,7 +159,7 @@ func (b *databaseBinding) watch(ctx context.Context, r *runner) {
 		case <-ctx.Done():
 			return
 		case <-b.wake:
-		case <-time.After(bindingInterval):
+		case <-time.After(bindingInterval - rand.N(bindingInterval/3)):
 		}
 		b.check(ctx, r.sub)
 	}

@@ -95,7 +95,8 @@ func (k *Keeper) Accept(ctx context.Context) error {
 type Run struct {
 	Reader
 	SeenAt time.Time
-	Here   bool // on the keeper's database
+	Mark   string // the id of the database's mark
+	Here   bool   // on the keeper's database
 }
 
 // EndedBefore reports whether the reader had stopped running on the database by a time.
@@ -106,7 +107,7 @@ func (k *Keeper) Runs(ctx context.Context) (runs []Run, err error) {
 	copies, err := kv.Under[mark](ctx, k.Store.bucket, string(floors.Mark))
 	for id, m := range copies {
 		for _, r := range m.Readers {
-			runs = append(runs, Run{Reader: r.Reader, SeenAt: r.SeenAt, Here: id == k.id})
+			runs = append(runs, Run{Reader: r.Reader, SeenAt: r.SeenAt, Mark: id, Here: id == k.id})
 		}
 	}
 	slices.SortFunc(runs, func(a, b Run) int { return a.SeenAt.Compare(b.SeenAt) })

@@ -53,6 +53,7 @@ type Values struct {
 	WorthGathering float64
 
 	// NoRestoreMarks keeps a process from marking its handlers' databases, so a restore goes unnoticed.
+	// It also keeps the process from binding its subscriptions to those databases.
 	NoRestoreMarks bool
 	// NoLongWaits turns the default RetryFor and AwaitHandler of commands off, for package outboxtest.
 	NoLongWaits bool

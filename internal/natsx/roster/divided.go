@@ -53,7 +53,8 @@ type Wait struct {
 	Database     string    `json:"database,omitempty"` // the process's; "" with Error
 	BoundTo      string    `json:"boundTo"`
 	Since        time.Time `json:"since"`
-	MayReplace   bool      `json:"mayReplace,omitempty"` // its database is a copy, and takes over if the original stops
+	IsCopy       bool      `json:"isCopy,omitempty"`     // its database and the bound one have one origin
+	MayReplace   bool      `json:"mayReplace,omitempty"` // the copy takes over if the original stops
 	Error        string    `json:"error,omitempty"`      // why its database cannot say who it is
 }
 
@@ -65,7 +66,11 @@ func (w *Wait) Remedy() string {
 	case w.MayReplace:
 		return "if the copy replaces its original, stop the processes on the original; otherwise give the copy's service a subscriber name of its own"
 	}
-	return fmt.Sprintf("give that service a subscriber name of its own, or move the subscriber to its database with "+
+	adopt := ""
+	if w.IsCopy {
+		adopt = "if that database replaces its original, run `jetmesh outbox adopt` on it; otherwise "
+	}
+	return adopt + fmt.Sprintf("give that service a subscriber name of its own, or move the subscriber to its database with "+
 		"`jetmesh subs move %[1]s %[1]s --inbox-url OLD_URL --to-inbox-url NEW_URL`; if the old database is gone, give --no-inbox in place of --inbox-url", w.Subscription)
 }
 

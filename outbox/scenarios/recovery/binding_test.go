@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
@@ -348,7 +349,11 @@ func TestDatabaseWithoutTheMigrationRunsOnlyAnUnboundSubscriber(t *testing.T) {
 		exec(s.t, old, `drop function mesh.keep_binding`)
 		log, _ := s.startOn(old)
 		s.expectAllIn(old)
-		s.startOn(s.billing)
+		time.Sleep(5 * time.Second)
+		s.startOn(s.billing) // it is not the first, although nothing is bound
+		s.expectAllIn(old)
+		_, err := s.move("billing", "billing", outbox.MoveOptions{NoInbox: true, ToInbox: databaseOf(s.billing)})
+		requireNoError(s.t, err)
 		meshtest.Await(s.t, "the process to wait", func() bool { return log.Has(waitsLine, "jetmesh migrate up") })
 		s.expectAllIn(s.billing)
 	})
@@ -383,6 +388,22 @@ func TestDumpReplacesItsStoppedOriginal(t *testing.T) {
 	}
 }
 
+func TestDumpFromBeforeTheBindingWaitsBesideItsOriginal(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		exec(s.t, s.billing, `update mesh.meta set home = mesh.home(), source_id = gen_random_uuid()`)
+		s.startOn(s.billing)
+		s.expectAllIn(s.billing)
+		time.Sleep(10 * time.Second)
+		copied := s.dump()()
+		exec(s.t, copied, `delete from mesh.binding`)
+		if log, _ := s.startOn(copied); !log.Has(waitsLine) {
+			s.t.Errorf("the copy's process has logged:\n%s", log)
+		}
+		s.expectAllIn(s.billing)
+	})
+}
+
 func TestDumpTakesOverInARollingDeploy(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -390,7 +411,7 @@ func TestDumpTakesOverInARollingDeploy(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		restored := s.dump()()
 		s.startOn(restored)
-		time.Sleep(10 * time.Second)
+		time.Sleep(roster.DeployGrace - time.Minute)
 		stop()
 		s.expectAllIn(restored)
 	})
@@ -406,7 +427,7 @@ func TestDumpBesideItsOriginalWaitsUntilItIsAdopted(t *testing.T) {
 		copied := s.dump()()
 		s.startOn(copied)
 		s.expectAllIn(s.billing)
-		time.Sleep(3 * time.Minute)
+		time.Sleep(roster.DeployGrace + 3*time.Minute)
 
 		stop() // as in a deploy
 		time.Sleep(5 * time.Minute)
