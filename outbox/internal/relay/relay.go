@@ -65,7 +65,6 @@ type Relay struct {
 	stats  relayStats
 
 	activeLoops    atomic.Pointer[loops] // nil unless a session is running
-	streamsExisted bool                  // the topology was valid once, so a missing stream is no longer fatal
 	durables       map[string]*owner     // owners from the last session, kept for their ack floor history
 	subscriptions  subscriptions         // the latest listing of the mesh's durables, for metrics
 	mode           modeChooser           // the publish mode and its measurements, kept across sessions
@@ -202,10 +201,9 @@ func (r *Relay) validate(ctx context.Context) error {
 	if bus.Unreachable(err) || meshaccess.Engine(r.m).Bus.AwaitsStreams(err) { // a stream whose creation timed out may also be reported as missing
 		return err
 	}
-	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.streamsExisted && differs.Missing) {
+	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) {
 		return &fatalError{err}
 	}
-	r.streamsExisted = r.streamsExisted || err == nil
 	return err
 }
 

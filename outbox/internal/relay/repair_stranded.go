@@ -98,7 +98,7 @@ func (s *strandedSearch) wasReset(q sequence, progress int64) bool {
 func (s *strandedSearch) checkSequence(ctx context.Context) error {
 	progress := s.progress.Load()
 	var q sequence
-	if err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`select * from `+sequenceState)).Scan(&q.last, &q.highest, &q.filenode); err != nil {
+	if err := s.db.ByIndex().QueryRow(ctx, s.cfg.Schema.SQL(`select * from `+sequenceState)).Scan(&q.last, &q.highest, &q.filenode); err != nil {
 		return fmt.Errorf("read the outbox's sequence: %w", err)
 	}
 	if s.wasReset(q, progress) {
