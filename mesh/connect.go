@@ -30,7 +30,7 @@ import (
 // urls may list several servers, separated by commas. A URL without a user inherits the first URL's user.
 //
 // If no server has accepted the connection after a second, Connect logs a warning with the address and the cause, and
-// keeps trying. The warning goes to the logger of a mesh on the connection, or to stderr if there is no mesh yet. A
+// keeps trying. The warning goes to the logger of a mesh on the connection, or to slog.Default() if there is no mesh yet. A
 // [nats.ReconnectErrHandler] in opts replaces the warning.
 func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 	if user := natsconn.UserOf(urls); isRoleUser(user) {

@@ -57,7 +57,7 @@ func TestKeepConnectedWaitsForLostStreams(t *testing.T) {
 			defer nc.Close()
 			return e.js.DeleteStream(ctx, e.Names.EventsStream())
 		case 2:
-			return m.Run(ctx)
+			return m.EnsureTopology(ctx)
 		}
 		return m.ApplyTopology(ctx, small)
 	})

@@ -1,10 +1,9 @@
 package mesh_test
 
 import (
+	"log"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,27 +11,20 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
 
-// captureStderr is for tests that do not run in parallel.
-func captureStderr(t *testing.T) (read func() string) {
-	t.Helper()
-	file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	original := os.Stderr
-	os.Stderr = file
-	t.Cleanup(func() { os.Stderr = original; file.Close() })
-	return func() string {
-		text, _ := os.ReadFile(file.Name())
-		return string(text)
-	}
+// captureSlog is for tests that do not run in parallel. slog's default logger writes to the process's log.
+func captureSlog(t *testing.T) (read func() string) {
+	lines, original := new(logtest.Log), log.Writer()
+	log.SetOutput(lines)
+	t.Cleanup(func() { log.SetOutput(original) })
+	return lines.String
 }
 
-func TestZeroLoggerWarnsOnStderrAndNopIsSilent(t *testing.T) {
-	stderr := captureStderr(t)
+func TestZeroLoggerWarnsThroughSlogAndNopIsSilent(t *testing.T) {
+	logged := captureSlog(t)
 	for name, cfg := range map[string]mesh.Config{"zero": {}, "nop": {Logger: zerolog.Nop()}} {
 		m, err := mesh.New(new(nats.Conn), cfg)
 		if err != nil {
@@ -41,8 +33,8 @@ func TestZeroLoggerWarnsOnStderrAndNopIsSilent(t *testing.T) {
 		m.Logger().Info().Msg("info of " + name)
 		m.Logger().Warn().Msg("warning of " + name)
 	}
-	if got := stderr(); !strings.Contains(got, "warning of zero") || strings.Count(got, "\n") != 1 {
-		t.Errorf("stderr: %s", got)
+	if got := logged(); !strings.Contains(got, "warning of zero") || strings.Count(got, "\n") != 1 {
+		t.Errorf("logged: %s", got)
 	}
 	if _, err := mesh.New(new(nats.Conn), mesh.Config{Logger: zerolog.Nop(), Slog: slog.Default()}); err == nil || !strings.Contains(err.Error(), "set only one") {
 		t.Errorf("two loggers: %v", err)
@@ -51,7 +43,7 @@ func TestZeroLoggerWarnsOnStderrAndNopIsSilent(t *testing.T) {
 
 // The port of Postgres behaves so: it accepts the connection and says nothing.
 func TestSilentPortIsReportedWhileConnectStillWaits(t *testing.T) {
-	stderr := captureStderr(t)
+	logged := captureSlog(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -64,8 +56,8 @@ func TestSilentPortIsReportedWhileConnectStillWaits(t *testing.T) {
 			nc.Close()
 		}
 	}()
-	await(t, "the warning", func() bool { return strings.Contains(stderr(), "check the address and port") })
-	if got := stderr(); !strings.Contains(got, l.Addr().String()) || strings.Contains(got, "s3cret") {
-		t.Errorf("stderr: %s", got)
+	await(t, "the warning", func() bool { return strings.Contains(logged(), "check the address and port") })
+	if got := logged(); !strings.Contains(got, l.Addr().String()) || strings.Contains(got, "s3cret") {
+		t.Errorf("logged: %s", got)
 	}
 }

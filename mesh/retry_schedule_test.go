@@ -132,6 +132,7 @@ func TestDelaysDoubleUpToTheCapWithFullJitter(t *testing.T) {
 			return errBoom
 		})
 		sub.Backoff.Cap = time.Minute
+		sub.MaxAttempts = 10
 		e.handle(sub)
 		const events = 40
 		e.publishMany(events, "orders")
@@ -169,6 +170,7 @@ func TestSlowHandlersRunOnceEach(t *testing.T) {
 			return nil
 		})
 		sub.Concurrency = 2
+		sub.Timeout = 10 * time.Minute
 		e.handle(sub)
 		began := time.Now()
 		events := e.publishMany(7, "orders")

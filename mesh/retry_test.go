@@ -135,7 +135,7 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		{name: "index out of range", fn: func(_ context.Context, d mesh.Delivery[[]byte]) error { return []error{}[d.Attempt] }, code: mesh.CodePanic, text: []string{"out of range"}},
 		{name: "runtime.Goexit", fn: func(context.Context, mesh.Delivery[[]byte]) error { runtime.Goexit(); return nil }, code: mesh.CodePanic, text: []string{"Goexit"}},
 		{name: "timeout", fn: func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() }, code: mesh.CodeTimeout,
-			text: []string{"ran into its timeout of 100ms", "deadline exceeded"}},
+			text: []string{"ran into its Timeout of 100ms", "deadline exceeded"}},
 		{name: "permanent timeout", fn: func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 			<-ctx.Done()
 			return mesh.Permanent(ctx.Err())
@@ -267,6 +267,9 @@ func TestRetriesAreTheEventsElseTheSubscriptionsElseTen(t *testing.T) {
 			h, fn := script(errBoom)
 			sub := mesh.Handle(mesh.RawRoute(consumer, ordered), fn)
 			sub.MaxAttempts = c.subscription
+			if c.event == 0 && c.subscription == 0 {
+				sub.RetryFor = mesh.Off
+			}
 			sub.Backoff = orders(nil).Backoff
 			e := &env{t: t, Names: e.Names, js: e.js, source: e.source, connect: e.connect}
 			e.handle(sub)

@@ -96,7 +96,9 @@ func TestStartWarnsIfOnceHandlersCanTakeEveryConnection(t *testing.T) {
 	defer db.Close()
 	db.SetMaxOpenConns(4)
 	viaSQL := func(db *sql.DB) mesh.Subscription {
-		return outbox.Handle(outbox.NewSQL(db), mesh.Route[any]{Consumer: "orders", Type: mesh.AnyType}, func(context.Context, *sql.Tx, mesh.Delivery[any]) error { return nil })
+		s := outbox.Handle(outbox.NewSQL(db), mesh.Route[any]{Consumer: "orders", Type: mesh.AnyType}, func(context.Context, *sql.Tx, mesh.Delivery[any]) error { return nil })
+		s.Concurrency = 16
+		return s
 	}
 	onThePool := stdlib.OpenDBFromPool(env.Pool)
 	defer onThePool.Close()

@@ -500,9 +500,6 @@ func TestRelayRefusesWhatOnlyAPersonCanMend(t *testing.T) {
 	if err := run(pgtest.Pool(t, nil)); err == nil || !strings.Contains(err.Error(), "jetmesh migrate up") {
 		t.Errorf("without a schema: %v", err)
 	}
-	if err := run(pgtest.Pool(t, meshtest.Migrate)); err == nil || !strings.Contains(err.Error(), "MESH_EVENTS") {
-		t.Errorf("without streams: %v", err)
-	}
 	if _, err := mesh.New(nil, mesh.Config{}); err == nil || !strings.Contains(err.Error(), "connection") {
 		t.Errorf("a mesh without a connection: %v", err)
 	}

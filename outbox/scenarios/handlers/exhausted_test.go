@@ -371,6 +371,7 @@ func TestFailingOnExhaustedIsRetriedForAnHourAndShowsBothErrors(t *testing.T) {
 		return errors.Join(markFailed(ctx, tx, d, cause), mesh.Handled("not alone"), errors.New("the mail is down"))
 	})
 	sub.FairBy = "tenant"
+	sub.RetryFor = mesh.Off
 	m, _ := env.Handle(fixture.QuickRetries(sub))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	hasBoth := func(row outbox.Row) bool {

@@ -373,12 +373,14 @@ func TestNilFromAHandlerThatShutdownCancelledIsNoSuccess(t *testing.T) {
 			}
 			return nil
 		}
-		_, stop := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle))
+		sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle)
+		sub.Timeout = time.Hour // so that the shutdown ends the run
+		_, stop := env.Handle(sub)
 		env.Relay(outbox.RelayConfig{})
 		env.Write(meshtest.Event("orders"))
 		fixture.Take(t, runs)
 		stop()
-		env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle))
+		env.Handle(sub)
 		fixture.Take(t, runs)
 	})
 }

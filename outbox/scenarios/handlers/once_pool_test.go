@@ -145,7 +145,7 @@ func TestOnceHandlersOnAWrappedPoolRunConcurrently(t *testing.T) {
 	env := fixture.WithEffects(t)
 	var running atomic.Int64
 	both := make(chan struct{})
-	log, _, _ := handleLogged(env, outbox.Handle(outbox.New(fixture.WrappedPool{Pool: poolOf(t, env, 2)}), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
+	log, _, _ := handleLogged(env, outbox.Handle(outbox.New(fixture.WrappedPool{Pool: poolOf(t, env, 4)}), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
 		if running.Add(1) == 2 {
 			close(both)
 		}

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -89,11 +90,21 @@ func TestServeWithoutStreamsSaysWhoMakesThem(t *testing.T) {
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	var stdout, stderr output
 	url := roles.URL(mesh.RoleRelay)
-	code := runHere(t.Context(), t, []string{"serve", "--nats-url", url, "--database-url", pool.Config().ConnString(), "--log-level", "trace"}, &stdout, &stderr)
-	said := stdout.String() + stderr.String()
-	if code != exitFailure || !strings.Contains(said, "13 streams do not exist, and this user may not create them") || !strings.Contains(said, "run `jetmesh topology apply` as the admin user") {
-		t.Errorf("want exit code 1 and the advice to run topology apply, got exit code %d: %s", code, said)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	code := make(chan int, 1)
+	go func() {
+		code <- runHere(ctx, t, []string{"serve", "--nats-url", url, "--database-url", pool.Config().ConnString(), "--log-level", "trace"}, &stdout, &stderr)
+	}()
+	meshtest.Await(t, "the advice to run topology apply", func() bool {
+		said := stderr.String()
+		return strings.Contains(said, "13 streams do not exist, and this user may not create them") && strings.Contains(said, "run `jetmesh topology apply` as the admin user")
+	})
+	stop()
+	if got := <-code; got != exitOK {
+		t.Errorf("got exit code %d, want serve to wait for the streams", got)
 	}
+	said := stdout.String() + stderr.String()
 	password := url[strings.Index(url, "relay:")+len("relay:") : strings.Index(url, "@")]
 	if len(password) < 20 || strings.Contains(said, password) {
 		t.Errorf("the password is shown: %s", said)
