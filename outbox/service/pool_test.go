@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -32,6 +33,8 @@ func TestHandlersThatHoldEveryConnectionStopNeitherRelayNorProbes(t *testing.T) 
 		<-t.Context().Done()
 		return nil
 	})
+	slow.Concurrency = 8
+	slow.Timeout = time.Hour
 	cfg.DB = pool
 	cfg.Subscriptions = append(orders(succeed), slow)
 	s := newService(t, cfg)

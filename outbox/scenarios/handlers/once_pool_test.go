@@ -237,6 +237,7 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 			})
 			sub.Timeout = 3 * time.Second
 			sub.AckWait = 4 * time.Second
+			sub.Concurrency = 3 // each event waits for the connection, and none for a slot
 			sub.Ordered = kind == "ordered"
 			log, _, _ := handleLogged(env, sub)
 			env.Write(fixture.Events("orders", 3)...)

@@ -107,11 +107,16 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				exec(t, p.Env, `update mesh.meta set lease_until = null`) // the end of the lease was not copied either
 				p.Relay(outbox.RelayConfig{})
 			}
-			meshtest.Await(t, "what the standby lacked", func() bool {
-				var effects int
-				err := p.Pool.QueryRow(t.Context(), `select count(distinct event) from effect`).Scan(&effects)
-				return err == nil && effects == 15
-			})
+			awaitEffects := func(n int) {
+				meshtest.Await(t, "what the standby lacked", func() bool {
+					var effects int
+					err := p.Pool.QueryRow(t.Context(), `select count(distinct event) from effect`).Scan(&effects)
+					return err == nil && effects == n
+				})
+			}
+			awaitEffects(10) // all but the ordered subscriber's
+			fixture.RecoverWhenAsked(t, p.Env, "ledger")
+			awaitEffects(15)
 			for consumer, status := range map[string]string{"ledger": outbox.StatusDispatched, "orders": outbox.StatusDispatched, "bills": outbox.StatusDispatched, "mail": outbox.StatusDispatched,
 				"stock": outbox.StatusFailed, "skipped": outbox.StatusSkipped} {
 				for _, id := range ids[consumer] {

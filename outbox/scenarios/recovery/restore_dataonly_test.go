@@ -102,7 +102,6 @@ func (d *dumped) subscribe() (stop func()) {
 // requireRecovery publishes a new visit, which must follow the dump's visits and get a position that nobody has seen.
 func (d *dumped) requireRecovery() {
 	d.t.Helper()
-	d.subscribe()
 	d.publish(5, 5)
 	meshtest.Await(d.t, "the new visit", func() bool { return scan[bool](d.t, d.Env, `select exists (select from visit where n = 5)`) })
 	if got, want := scan[[]int](d.t, d.Env, `select array_agg(n order by seq) from visit`), []int{0, 1, 2, 5}; !slices.Equal(got, want) {
@@ -131,6 +130,7 @@ func TestDataOnlyRestoreIsRecoveredFrom(t *testing.T) {
 	d.run("pg_restore", args...)
 	fixture.Adopt(t, fixture.Operator(d.Env, d.NewMesh()), former)
 	d.Relay(outbox.RelayConfig{})
+	d.subscribe()
 	d.requireRecovery()
 }
 
@@ -139,5 +139,7 @@ func TestRestoreUnderARunningRelayIsRecoveredFrom(t *testing.T) {
 	d := newDumped(t)
 	d.run("pg_restore", "--clean", "--if-exists", d.file)
 	d.Pool.Reset()
+	d.subscribe()
+	fixture.RecoverWhenAsked(t, d.Env, "wallet")
 	d.requireRecovery()
 }

@@ -43,7 +43,11 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	r.BackUp()
 	r.HandleAll(all...)
 	r.Restore()
-	r.SettleAll(all...)
+	r.Handle(all...)
+	r.Relay(outbox.RelayConfig{})
+	r.AwaitCount(outbox.StatusDispatched, len(ids)-3) // all but the ordered subscriber's
+	fixture.RecoverWhenAsked(t, r.Env, "ledger")
+	r.AwaitCount(outbox.StatusDispatched, len(ids))
 	r.RequireEffects(ids[:3*len(local)])
 	r.RequireNoRepeats("mail", "stock")
 }

@@ -291,8 +291,10 @@ func TestRepairAfterNewerEventsSaysThatTheOrderIsLost(t *testing.T) {
 		sub := s.subscription()
 		sub.Ordered = true
 		s.lose(sub)
+		exec(s.t, s.billing, `alter function mesh.read_mark rename to out_of_reach`) // so the handlers cannot notice the loss
 		s.start(sub)
 		s.handle(1)
+		exec(s.t, s.billing, `alter function mesh.out_of_reach rename to read_mark`)
 		s.recover(repair.Options{})
 		s.expectNotRepaired(s.awaitEnd(), "order is lost")
 		s.expectEntries(false)
