@@ -41,9 +41,9 @@ func TestPostponedEventsAreToldFromFailures(t *testing.T) {
 		t.Errorf("the overview reports a failure: %s", shown)
 	}
 	awaitScreen(t, "subs show shipping", "healthy", "2 postponed, 0 retrying")
-	o.await("is failing in shipping (2 retrying): not paid yet.", "overview")
-	o.await(" retrying\n", "subs ls --health")
-	o.await(`"state": "retrying"`, "subs ls --health -o json")
+	o.await("is postponed in shipping (2 events): not paid yet.", "overview")
+	o.await(" healthy\n", "subs ls --health")
+	o.await(`"state": "healthy"`, "subs ls --health -o json")
 	awaitScreen(t, "events show "+unpaid, "status postponed why Postponed for ", "not paid yet")
 	awaitScreen(t, "events summary", "postponed 2 0 0")
 	awaitScreen(t, "trace "+unpaid+" --timeline", "is postponed at shipping and 1 other step: not paid yet", "Z: postponed", "so far: not paid yet",

@@ -92,7 +92,12 @@ func TestViewsSayWhichHandlerRunsAndWhere(t *testing.T) {
 	o.Relay(outbox.RelayConfig{})
 	release := make(chan struct{})
 	defer close(release)
-	o.runService("shop", func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil }, "mail")
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil })
+	sub.Timeout = time.Hour // one run lasts through all views
+	m := must(mesh.New(o.NC, mesh.Config{Service: "shop", Instance: "shop-1", Logger: o.Log}))(t)
+	m.Handle(sub)
+	o.Run("shop", m.Run)
+	o.await("mail", "subs ls")
 	e := meshtest.Event("mail")
 	e.AggregateType, e.AggregateID = "customer", "ann@example.com"
 	id := o.Write(e)[0].Row.ID
