@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ with c as (
 	where h.outcome in ('running', 'aborting') and h.due_at <= now() and (h.due_at <= now() - $4::interval or not exists (
 		select from {{schema}}.saga_step s where s.saga_id = h.id and s.code <> all ($5::text[])
 			and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED')
-	))
+	)) and h.created_at > now() - $6::interval
 	order by h.due_at limit 1 for update skip locked
 )
 update {{schema}}.saga h set outcome = 'aborting', epoch = epoch + 1, owner = $1, due_at = now() + $2::interval, updated_at = now(),
@@ -59,13 +60,14 @@ from c where h.id = c.id
 returning h.id::text, h.epoch, h.name, h.trace_id, coalesce(h.result::text, ''), now() - h.created_at, h.attempts, c.spent`
 
 func (r *Relay) claim(ctx context.Context) (*claim, error) {
+	const forever = 100 * 365 * 24 * time.Hour
 	orphan := r.cfg.OrphanAfter
 	if orphan < 0 {
-		orphan = 100 * 365 * 24 * time.Hour
+		orphan = forever
 	}
 	fault("claim")
 	var c claim
-	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.actions.acceptedCodes()).
+	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.actions.acceptedCodes(), cmp.Or(r.maxAge, forever)).
 		Scan(&c.ID, &c.Epoch, &c.name, &c.traceID, &c.undoState, &c.age, &c.attempts, &c.exhausted)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil

@@ -62,7 +62,7 @@ type RelayConfig struct {
 	// toward the three quarters of the pool that transactional handlers share.
 	Concurrency int
 	// Backoff is the delay after a saga's first failed pass. It quadruples with each further pass, up to MaxBackoff.
-	// Defaults 30 s and 10 min, so the five passes span 20 min.
+	// Defaults 30 s and 10 min.
 	Backoff, MaxBackoff time.Duration
 	// RetryFor keeps retrying a failing compensation until the saga is this old, and only then counts toward
 	// [MaxPasses]. Keep it below the participants' BarrierRetention. Operators are alerted after 5 min. It does not apply
@@ -97,6 +97,7 @@ type Relay struct {
 	metrics metrics
 	actions serviceActions
 	share   *consume.ShareGuest // nil unless the passes take turns with the pool's handlers
+	maxAge  time.Duration       // of the sagas that it claims; 0 means any
 
 	purgedService *string // the service whose Work.IDs Purge deletes; nil means all
 

@@ -112,6 +112,73 @@ func TestStandbyLeavesOtherSagasAlone(t *testing.T) {
 	})
 }
 
+func TestStandbyLeavesOldSagasToAnOperator(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		w := &world{t: t, pool: faketime.Pool(t)}
+		crashAfterCharge(t, w.pool, "")
+		w.exec(`update mesh.saga set name = 'old', created_at = now() - interval '8 days'`)
+		crashAfterCharge(t, w.pool, "")
+		w.exec(`update mesh.saga set name = 'weekend', created_at = now() - interval '3 days' where name <> 'old'`)
+		idle := quietExecutor(t, saga.Config{Pool: w.pool, Actions: countingRefunds(new(atomic.Int32))})
+		time.Sleep(3 * time.Minute)
+		if got := query[string](w, `select string_agg(name, ' ') from mesh.saga where outcome = 'compensated'`); got != "weekend" {
+			t.Errorf("the compensated sagas are %q, want only the younger one", got)
+		}
+		runtime.KeepAlive(idle)
+	})
+}
+
+func TestStandbyDoesNotAddToTheConcurrencyOfABusyRelay(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		pool := faketime.Pool(t)
+		for range 10 {
+			crashAfterCharge(t, pool, "")
+		}
+		var byAPI atomic.Int32
+		api := quietExecutor(t, saga.Config{Pool: pool, Actions: countingRefunds(&byAPI)})
+		slow := refunding(func() error { time.Sleep(20 * time.Second); return nil })
+		meshtest.WithPool(t, pool).Run("worker", quietExecutor(t, saga.Config{Pool: pool, Actions: slow, Relay: saga.RelayConfig{Concurrency: 1}}).Run)
+		time.Sleep(3 * time.Minute)
+		if n := byAPI.Load(); n != 0 {
+			t.Errorf("the API made %d refunds beside the worker's one slot", n)
+		}
+		runtime.KeepAlive(api)
+	})
+}
+
+func TestCatchingUpLeavesTheCallerTimeAndCostsNoPass(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		w := &world{t: t, pool: faketime.Pool(t)}
+		crashAfterCharge(t, w.pool, "")
+		w.exec(`update mesh.saga set name = 'left', due_at = now() - interval '2 min'`)
+		var calls atomic.Int32
+		x := quietExecutor(t, saga.Config{Pool: w.pool, Actions: saga.Actions{saga.Action[*till, payment, bool]{
+			Code:    "pay",
+			Forward: func(context.Context, saga.Key, *till, payment) (bool, error) { return true, nil },
+			Compensate: func(ctx context.Context, _ saga.Key, _ payment, result *bool) error {
+				if result != nil { // the caller's own saga
+					return nil
+				}
+				calls.Add(1)
+				<-ctx.Done()
+				return ctx.Err()
+			},
+		}}})
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		_ = payWithoutID(ctx, x)
+		if ctx.Err() != nil || calls.Load() != 1 {
+			t.Errorf("after %d calls for the other saga, the caller's context says %v", calls.Load(), ctx.Err())
+		}
+		if passes := query[int](w, `select attempts from mesh.saga where name = 'left'`); passes != 0 {
+			t.Errorf("the pass that was cut off counts as %d", passes)
+		}
+	})
+}
+
 // A saga that was running when the copy was made may have committed in the original.
 func TestStandbyUndoesNothingInACopy(t *testing.T) {
 	t.Parallel()

@@ -6,7 +6,7 @@ const (
 	OutcomeCommitted   = "committed"   // the business transaction committed
 	OutcomeAborting    = "aborting"    // being undone
 	OutcomeCompensated = "compensated" // undone
-	OutcomeDead        = "dead"        // five passes have failed; waits for an operator
+	OutcomeDead        = "dead"        // its undo has failed for good; waits for an operator
 )
 
 // States of a step.

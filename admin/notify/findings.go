@@ -253,8 +253,8 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 	return nil
 }
 
-// findFlows reports dead and flagged flows under the source of dead sagas. A stalled flow is dead in the end, and an overdue one
-// has the alert of its relay or its subscription.
+// findFlows reports dead and flagged flows under the source of dead sagas. A stalled flow makes its outbox unhealthy, and
+// an overdue one has the alert of its relay or its subscription.
 func (s *survey) findFlows(ctx context.Context, f *findings) error {
 	sum, err := flowstore.Store{DB: s.cfg.DB, Schema: s.cfg.Schema}.Summary(ctx)
 	for _, g := range sum.Groups {
