@@ -179,8 +179,9 @@ func TestCheckTriesTheWholeLogWhenADeployAddsOnReset(t *testing.T) {
 	topic := mesh.Topic[inAmount]{Type: "order.placed", AggregateType: "order"}
 	reader := outbox.Handle(outbox.New(w.env.Pool), topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[inAmount]) error { return nil })
 	w.env.Handle(reader)
-	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', case n when 25 then '{"cents":1}' else '{"amount":1}' end) from generate_series(1, 130) n`)
+	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', '{"amount":1}') from generate_series(1, 130)`)
 	w.env.AwaitCount(outbox.StatusDispatched, 130)
+	w.exec(`update mesh.topic_event set payload = '{"cents":1}' where ordinal = 25`) // an earlier version has handled this form
 	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
 	file := fileOf("points", []mesh.Subscription{reader})
 	w.awaitCheck(checking(file), "safe")

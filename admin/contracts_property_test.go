@@ -53,6 +53,11 @@ func (f form) empty(writer form) (names []string) {
 	return names
 }
 
+// mayLack reports whether a writer may omit a field that the reader requires.
+func (f form) mayLack(writer form) bool {
+	return f.fields[writer.optional] != nil && f.optional != writer.optional
+}
+
 // vary adds, removes, renames or retypes a field, or changes nothing.
 func (f form) vary(r *rand.Rand) form {
 	next := form{fields: maps.Clone(f.fields)}
@@ -105,7 +110,7 @@ func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 			next := common.vary(r)
 			w.push(writerOf(0, common))
 			file = writerOf(0, next)
-			loses = slices.ContainsFunc(deployed, func(reader form) bool { return len(reader.empty(next)) > 0 })
+			loses = slices.ContainsFunc(deployed, func(reader form) bool { return len(reader.empty(next)) > 0 || reader.mayLack(next) })
 		} else {
 			next := deployed[0].vary(r)
 			file.Readers = append(file.Readers, readerOf(0, next))
@@ -141,7 +146,7 @@ func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 			default:
 				for i, writer := range []form{writer, common.vary(r)}[:1+r.IntN(2)] {
 					w.push(writerOf(i, writer))
-					loses = loses || len(next.empty(writer)) > 0
+					loses = loses || len(next.empty(writer)) > 0 || next.mayLack(writer)
 				}
 			}
 		}
