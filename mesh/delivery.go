@@ -35,7 +35,8 @@ type attemptState struct {
 	seat        *gather.Seat // nil unless the event is in a batch
 	stopping    <-chan struct{}
 	held        sibling.HeldEvent // nil unless the engine made the delivery
-	payloads    *Payloads         // decoding rules of a typed handler; nil means plain encoding/json
+	payloads    *Payloads         // further decoding rules of a typed handler, or nil
+	undecodable error             // why Data is not valid, if the route has left that error to its handler
 	publishedAt time.Time
 	clock       interface{ Now() time.Time } // the mesh's
 	outer       context.Context              // the context before any middleware; nil without middleware

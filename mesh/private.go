@@ -163,6 +163,10 @@ type anyDelivery interface{ engineState() *attemptState }
 
 func (private) Seat(d any) *gather.Seat { return d.(anyDelivery).engineState().seat }
 
+func (private) DeferDecodeError(route any) { route.(interface{ deferErrors() }).deferErrors() }
+
+func (private) DecodeError(d any) error { return d.(anyDelivery).engineState().undecodable }
+
 func (private) Now(d any) time.Time {
 	if clock := d.(anyDelivery).engineState().clock; clock != nil {
 		return clock.Now()

@@ -28,6 +28,7 @@ type Route[T any] struct {
 	ofTopic    bool
 	subscribes bool // even if From is not set, which is then an error
 	retention  time.Duration
+	defers     bool // its handler also gets the events that do not decode, with attemptState.undecodable
 }
 
 // RawRoute returns the route of a handler that gets the payload's bytes, whatever their content type. The event type
@@ -83,6 +84,8 @@ func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) 
 	return s
 }
 
+func (r *Route[T]) deferErrors() { r.defers = true }
+
 // decoding returns a handler that decodes the payload and calls fn.
 func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler {
 	if raw, ok := any(fn).(func(context.Context, Delivery[[]byte]) error); ok && r.Codec == Raw {
@@ -92,7 +95,10 @@ func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler 
 		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, MaxAttempts: raw.MaxAttempts, Redelivered: raw.Redelivered, state: raw.state}
 		var err error
 		if d.Data, err = r.decode(raw); err != nil {
-			return Undecodable(d.Data, err)
+			d.state.undecodable = Undecodable(d.Data, err)
+		}
+		if err != nil && !r.defers {
+			return d.state.undecodable
 		}
 		return fn(ctx, d)
 	}

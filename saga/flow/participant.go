@@ -52,7 +52,7 @@ var ErrReplyLater = errors.New("flow: the reply follows later")
 // A rollback does not take back a call to an outside system. If fn makes one, send [Caller].Key as its idempotency key,
 // and undo it with [HandleUndoAlways]. Refuse only if no attempt can have had an effect, because no undo follows.
 func Handle[Tx, Q, R any](box outbox.Client[Tx], r Request[Q, R], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
-	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: r.Consumer, Type: r.Type}, participate(box, asRequest, fn))
+	sub := outbox.Handle(box, routeOf[Q](r.Consumer, r.Type), participate(box, asRequest, fn))
 	return meshaccess.Private.WithShapes(sub, r.shapes)
 }
 
@@ -77,7 +77,15 @@ func HandleUndoAlways[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx c
 }
 
 func handleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], as role, fn func(context.Context, Tx, mesh.Delivery[Q]) error) mesh.Subscription {
-	return outbox.Handle(box, mesh.Route[Q]{Consumer: u.Consumer, Type: u.Type}, participate(box, as, withoutData(fn)))
+	return outbox.Handle(box, routeOf[Q](u.Consumer, u.Type), participate(box, as, withoutData(fn)))
+}
+
+// routeOf returns a route on which the barrier comes before the payload. A request that does not decode has had no effect,
+// so its undo must be confirmed, although that has the same payload.
+func routeOf[Q any](consumer, eventType string) mesh.Route[Q] {
+	route := mesh.Route[Q]{Consumer: consumer, Type: eventType}
+	meshaccess.Private.DeferDecodeError(&route)
+	return route
 }
 
 // A role says what a participant's handler takes.
@@ -151,6 +159,9 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], as role,
 			if err := exec(`savepoint jetmesh_flow`); err != nil {
 				return err
 			}
+		}
+		if err := meshaccess.Private.DecodeError(&d); err != nil {
+			return err
 		}
 		reply, err := fn(ctx, own, d)
 		if refusal, ok := errors.AsType[*Refusal](err); ok {

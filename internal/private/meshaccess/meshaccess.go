@@ -78,6 +78,10 @@ var Private = sibling.Mesh.(interface {
 
 	// Seat returns the place of a *[mesh.Delivery] in its batch, or nil.
 	Seat(delivery any) *gather.Seat
+	// DeferDecodeError makes the handler of a *[mesh.Route] run even if the payload does not decode. Before it uses Data, that
+	// handler must return the DecodeError of its *[mesh.Delivery], if there is one.
+	DeferDecodeError(route any)
+	DecodeError(delivery any) error
 	// Now returns the time by the clock of the mesh that made a *[mesh.Delivery].
 	Now(delivery any) time.Time
 })
