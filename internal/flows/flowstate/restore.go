@@ -30,6 +30,12 @@ func (t *transition) noteEarlyUndo() {
 		Mismatch: fmt.Sprintf("request %s for %s had an undo before a restore, which has lost the record of both", key, clean(t.m.AggregateID))})
 }
 
+// hasEarlyUndo reports whether the message's request was undone before the restore. Its success is then out of date, even
+// if it arrives later.
+func (t *transition) hasEarlyUndo() bool {
+	return slices.ContainsFunc(t.LooseEnds, func(l LooseEnd) bool { return l.Key == clean(t.m.Key) && l.Answer.Type == TypeUndone })
+}
+
 // handleForgottenUndo handles the report that the flow had sent an undo before a restore. The undo may not have run, so the
 // report confirms nothing.
 func (t *transition) handleForgottenUndo() {
