@@ -211,23 +211,30 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 			env := fixture.WithEffects(t)
 			env.Relay(outbox.RelayConfig{})
 			pool := poolOf(t, env, 1)
-			conn, release := takeConn(t, pool)
 			var db onceDB = pool
+			occupy := func() (release func()) {
+				_, release = takeConn(t, pool)
+				return release
+			}
 			switch kind {
 			case "wrapped pool":
 				db = fixture.WrappedPool{Pool: pool}
 			case "single connection":
+				conn, _ := takeConn(t, pool)
 				db = conn
 				began, done := make(chan struct{}), make(chan struct{})
-				release = sync.OnceFunc(func() { close(done) })
+				release := sync.OnceFunc(func() { close(done) })
 				defer release()
 				env.Handle(outbox.Handle(outbox.New(conn), mesh.RawRoute("slow", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
 					close(began)
 					<-done
 					return nil
 				}))
-				env.Write(meshtest.Event("slow"))
-				<-began
+				occupy = func() func() {
+					env.Write(meshtest.Event("slow"))
+					<-began
+					return release
+				}
 			}
 			sub := outbox.Handle(outbox.New(db), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 				if d.Redelivered {
@@ -240,6 +247,8 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 			sub.Concurrency = 3 // each event waits for the connection, and none for a slot
 			sub.Ordered = kind == "ordered"
 			log, _, _ := handleLogged(env, sub)
+			env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched) // binding needs the connection too
+			release := occupy()
 			env.Write(fixture.Events("orders", 3)...)
 			awaitExhausted(t, log)
 			release()
