@@ -25,7 +25,6 @@ type Health struct {
 type Condition struct {
 	Evidence string    `json:"evidence"` // follows the subscription's name, as in "is behind: 398 events waiting"
 	Level    string    `json:"level"`
-	Planned  bool      `json:"planned,omitempty"` // the events are only postponed, so a terminal and the console pass this over
 	Remedy   string    `json:"remedy,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
 	State    string    `json:"state"`
