@@ -14,7 +14,9 @@ import (
 	"jetmesh/mesh"
 )
 
-func (s *moveStore) bucket() *kv.Bucket { return meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket }
+func (s *moveStore) bucket() *kv.Bucket {
+	return meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket
+}
 
 func (s *moveStore) identify(ctx context.Context, d Database, subscription string) (*binding.Database, error) {
 	found, err := binding.Identify(ctx, markedDatabase(d), subscription)
