@@ -9,7 +9,7 @@ import (
 // With FairBy, a process shares its slots among tenants, so that one tenant's hanging calls do not stop the others:
 //
 //  1. A free slot goes to the tenant with the fewest running calls, in turn.
-//  2. With the defaults of 0.7, an eighth of the capacity is kept for tenants that run nothing.
+//  2. An eighth of the capacity is kept for tenants that run nothing.
 //  3. Failing tenants share half of the capacity.
 //  4. The retries of an ordered subscription get at most half of the capacity too.
 //

@@ -16,7 +16,7 @@
 //
 // # Waiting
 //
-// With the defaults of 0.8, ordered subscribers and flows wait for the approval of a repair. A raise that catches up
+// Ordered subscribers and flows wait for the approval of a repair. A raise that catches up
 // with a higher copy notes that in the database. Only the processes that find this note wait, so a clone stops no others.
 //
 // # Repairing

@@ -11,8 +11,7 @@ type Load struct {
 	RunTime   time.Duration `json:"runTime,omitempty"`   // their mean
 	PerMinute int           `json:"perMinute,omitempty"` // events handled
 
-	// WorkedAt is when a handler last succeeded or postponed its event, or else when the subscription began to run. Only a
-	// process with the defaults of 0.8 reports it.
+	// WorkedAt is when a handler last succeeded or postponed its event, or else when the subscription began to run.
 	WorkedAt time.Time `json:"workedAt,omitzero"`
 }
 

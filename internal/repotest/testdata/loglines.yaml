@@ -92,9 +92,6 @@
     - "the subscription waits, because its database went back in time: run `jetmesh recover`"
   note: "See [A database was restored](docs/operating/runbook.md#a-database-was-restored)."
 - lines:
-    - "an event was dropped, because a lost event has had its key; it is kept as a dead letter"
-  note: "See [Keys clash](docs/operating/runbook.md#keys-clash)."
-- lines:
     - "a restore of the handlers' database would go unnoticed: run `jetmesh migrate up` and `migrate grants` there"
   note: "The handlers work. But they cannot [write the mark](docs/reference/promises.md#restores) by which jetmesh notices a restore."
 - lines:

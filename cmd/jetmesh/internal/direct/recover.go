@@ -59,9 +59,8 @@ func newRecover(s *settings.Settings) *cobra.Command {
 		Long: `Put the mesh right after a restored database or a lost NATS store.
 
 Run it with the URL of the restored database, as the schema's owner, and that of NATS, as admin.
-Run it after a failover too. With the defaults of 0.8, ordered subscribers and flows wait for it.
-Otherwise run it before the database's services start, so that they keep their order. It prints
-what it found, asks, and then does what is needed:
+Run it after a failover too. Ordered subscribers and flows wait for it. It prints what it found,
+asks, and then does what is needed:
 
   - It adopts a restored dump.
   - It has the relays of the other outboxes send the events again whose effects the database's
