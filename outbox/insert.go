@@ -236,7 +236,7 @@ func defaultTime(r Row) time.Time {
 	switch {
 	case !r.Time.IsZero():
 		return r.Time
-	case r.Status == StatusScheduled:
+	case r.Status == StatusScheduled && r.NotBefore.After(r.CreatedAt):
 		return r.NotBefore.Truncate(time.Microsecond)
 	}
 	return r.CreatedAt

@@ -23,8 +23,8 @@ import (
 // the transaction committed.
 //
 // In a handler that has a transaction on the same pool, InTx returns an error unless ctx comes from [Join] or [Apart].
-// That includes [OnExhausted], and the participants and callbacks of flows. For [NewORM], which sees no pool, the client and
-// its copies count as the same pool.
+// That includes [OnExhausted], and the participants and callbacks of flows. A wrapper counts as the pgx pool among its
+// fields. For [NewORM], which sees no pool, the client and its copies count as the same pool.
 //
 // fn's context carries a trace id, which [mesh.TraceID] returns: that of ctx, or else a new one. The events, commands and
 // flows of the transaction share it.
@@ -48,23 +48,46 @@ func (c Client[Tx]) InTx(ctx context.Context, fn func(ctx context.Context, tx Tx
 		}
 		return fn(conn.traced(ctx), tx)
 	}
-	apart := sibling.WantsOwnTransaction(ctx)
-	switch handler := inbox.HandlerOn[Tx](ctx, c.database()); {
-	case handler == nil:
-	case ctx.Value(joinKey{}) != nil && !apart:
-		return handler.Join(ctx, traced)
-	case handler.Ended():
-	case !apart:
-		return errInHandler
-	case c.turn != nil:
-		return errApartOnOneConnection
+	handler, err := c.handlerToJoin(ctx)
+	switch {
+	case err != nil:
+		return err
+	case handler != nil:
+		return handler.Join(context.WithValue(ctx, joinKey{}, nil), traced) // a nested InTx makes its own choice
 	}
 	return c.run(ctx, func(tx Tx) error { return traced(ctx, tx) })
+}
+
+// handlerToJoin returns the transaction that InTx joins, or nil if it begins its own.
+func (c Client[Tx]) handlerToJoin(ctx context.Context) (*inbox.Running[Tx], error) {
+	call := inbox.CallOf(ctx)
+	if call == nil {
+		return nil, nil
+	}
+	same, certain := inbox.Pool{Given: c.pool, Home: c.database(), Single: c.shared()}.Same(call.Pool())
+	apart := sibling.WantsOwnTransaction(ctx)
+	joins := ctx.Value(joinKey{}) != nil && !apart
+	running, sameType := call.(*inbox.Running[Tx])
+	switch {
+	case joins && same && sameType:
+		return running, nil
+	case joins && (same || !certain):
+		return nil, errCannotJoin
+	case !same, call.Ended():
+		return nil, nil
+	case !apart:
+		return nil, errInHandler
+	case c.shared():
+		return nil, errApartOnOneConnection
+	}
+	return nil, nil
 }
 
 var (
 	errInHandler = errors.New("outbox: InTx was called in a handler that has a transaction on the same pool: " +
 		"pass outbox.Join(ctx) to commit with the handler, or outbox.Apart(ctx) to commit at once, and again in each retry")
+	errCannotJoin = errors.New("outbox: InTx cannot join the handler's transaction, because its client has another type of transaction or hides its pool: " +
+		"use the handler's client, or pass outbox.Apart(ctx) to commit apart")
 	errApartOnOneConnection = errors.New("outbox: InTx cannot commit apart from the handler, which uses the client's only connection: give the client a pool")
 )
 
@@ -77,8 +100,9 @@ type joinKey struct{}
 //	box.InTx(outbox.Join(ctx), fn)
 //
 // fn runs in a savepoint: if it fails, only its own work is undone. The transaction keeps the handler's isolation level,
-// and holds fn's locks and local settings until the handler ends. InTx returns an error if the handler has returned, or
-// if another goroutine has joined. A nested InTx needs the context that fn got.
+// and holds fn's locks and local settings until the handler ends. InTx returns an error if the handler has returned, if
+// another goroutine has joined, or if its client may use the handler's pool but cannot take its transaction, as with a
+// second client from [NewORM]. A nested InTx needs Join of the context that fn got.
 func Join(ctx context.Context) context.Context { return context.WithValue(ctx, joinKey{}, true) }
 
 // Apart returns a context with which [Client.InTx] commits apart from the transaction of the handler that got ctx. Its

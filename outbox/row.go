@@ -62,7 +62,7 @@ type Attempt struct {
 }
 
 // timeColumn is an event's Time. The next_retry_at of a scheduled event is its due time; see [scheduledRows].
-const timeColumn = `coalesce(o.occurred_at, case when o.status = 'scheduled' then o.next_retry_at end, o.created_at)`
+const timeColumn = `coalesce(o.occurred_at, case when o.status = 'scheduled' then greatest(o.next_retry_at, o.created_at) end, o.created_at)`
 
 const rowColumns = `o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''),
 	o.payload, o.content_type, o.headers, o.trace_id, o.max_retries, o.status, o.generation, o.attempt, o.retry_count, o.next_retry_at,

@@ -67,7 +67,7 @@ type Event struct {
 	// MaxRetries is the field in which a stored or delivered event has its limit. It too counts the first attempt. A writer
 	// sets MaxAttempts, but this field also works.
 	MaxRetries int
-	// Time is when the event happened; default: when it is written, or when a scheduled or debounced event is due.
+	// Time is when the event happened; default: when it is written, or the later time at which a scheduled or debounced event is due.
 	Time time.Time
 	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and
 	// counts as written then. Years 1970 to 2199. Handlers do not see it.

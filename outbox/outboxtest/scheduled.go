@@ -76,12 +76,10 @@ func (e *Env) readTimers(d time.Duration) []timer {
 	return timers
 }
 
-// moveTimers moves events earlier, but not before 1970, the earliest time that the table accepts. An event that
-// becomes due gets the present as its Time, so that no handler takes it for late.
+// moveTimers moves events earlier, but not before 1970, the earliest time that the table accepts.
 const (
-	moveEarlier = `set not_before = greatest(not_before - ` + span + `, 'epoch'), debounce_until = debounce_until - ` + span + `,
-	occurred_at = coalesce(occurred_at, case when not_before - ` + span + ` <= now() then least(not_before, now()) end)`
-	moveTimers = `
+	moveEarlier = `set not_before = greatest(not_before - ` + span + `, 'epoch'), debounce_until = debounce_until - ` + span
+	moveTimers  = `
 with written as (update {{schema}}.scheduled ` + moveEarlier + ` where (id::text = any($2)) is not true),
 published as (update {{schema}}.topic_scheduled ` + moveEarlier + `)
 update {{schema}}.recurring set ahead = ahead + ` + span + `, check_at = check_at - ` + span

@@ -144,7 +144,10 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 	if err == nil && r == meshtype.RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
 		err = m.allowConsumers(ctx, want.Name)
 	}
-	if err == nil && r == meshtype.RoleAdmin {
+	if t.Replicas != 0 && got.Replicas > t.Replicas {
+		note = fmt.Sprintf("keeps its %d replicas; `jetmesh topology apply --change --replicas %d` lowers the number", got.Replicas, t.Replicas)
+	}
+	if err == nil && r == meshtype.RoleAdmin && got.Replicas == t.Replicas {
 		err = m.storeGivenReplicas(ctx, got, t.Replicas)
 	}
 	return note, err

@@ -30,7 +30,7 @@ func compareStream(want, got jetstream.StreamConfig) error {
 	var diff Differences
 	const noLimit = -1 // the server stores "unlimited" as -1
 	want.Duplicates = cmp.Or(want.Duplicates, got.Duplicates)
-	want.Replicas = cmp.Or(want.Replicas, got.Replicas)
+	want.Replicas = max(want.Replicas, got.Replicas) // setup may have added replicas to those that a program asks for
 	want.MaxBytes = cmp.Or(want.MaxBytes, got.MaxBytes)
 	slices.Sort(want.Subjects)
 	slices.Sort(got.Subjects)

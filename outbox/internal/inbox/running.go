@@ -17,7 +17,7 @@ import (
 type Running[Tx any] struct {
 	tx    Tx
 	conn  anydriver.Conn
-	home  any
+	pool  Pool
 	ended atomic.Bool
 	users sync.RWMutex // each Join holds a read lock, so that the handler's end waits for it
 	top   level
@@ -29,13 +29,13 @@ type level struct{ taken atomic.Bool }
 
 type levelKey[Tx any] struct{ of *Running[Tx] }
 
-// whileRunning calls a handler, and meanwhile lets [HandlerOn] and [NoteWrite] find its transaction.
+// whileRunning calls a handler, and meanwhile lets [CallOf] and [NoteWrite] find its transaction.
 func (db *DB[Tx]) whileRunning(ctx context.Context, t Transaction[Tx], tx Tx, handler func() error) error {
 	c := acquired[Tx](ctx)
 	if c == nil {
 		return handler()
 	}
-	r := &Running[Tx]{tx: tx, conn: t.AnyDriver(), home: db.Home}
+	r := &Running[Tx]{tx: tx, conn: t.AnyDriver(), pool: Pool{db.Pool, db.Home, db.Shared()}}
 	c.wrote = &db.wrote
 	c.wroteKeyless = &db.wroteKeyless
 	c.running.Store(r)
@@ -47,17 +47,29 @@ func (db *DB[Tx]) whileRunning(ctx context.Context, t Transaction[Tx], tx Tx, ha
 	return handler()
 }
 
-// HandlerOn returns the transaction on the database home of the handler that got ctx, or nil.
-func HandlerOn[Tx any](ctx context.Context, home any) *Running[Tx] {
-	c := acquired[Tx](ctx)
-	if c == nil {
-		return nil
+// A Call is a [Running] of any transaction type.
+type Call interface {
+	Pool() Pool
+	Ended() bool
+}
+
+// CallOf returns the transaction of the handler that got ctx, or nil.
+func CallOf(ctx context.Context) Call {
+	if c, ok := ctx.Value(connectionKey{}).(interface{ call() Call }); ok {
+		return c.call()
 	}
-	if r := c.running.Load(); r != nil && r.home == home {
+	return nil
+}
+
+func (c *connection[Tx]) call() Call {
+	if r := c.running.Load(); r != nil {
 		return r
 	}
 	return nil
 }
+
+// Pool returns the database of the handler's client.
+func (r *Running[Tx]) Pool() Pool { return r.pool }
 
 // Ended reports whether the handler has returned.
 func (r *Running[Tx]) Ended() bool { return r.ended.Load() }

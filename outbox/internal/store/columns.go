@@ -12,7 +12,8 @@ import (
 const WrittenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
 // DueTime is the time of a scheduled event that is due. The default is not stored earlier, because not_before can change.
-const DueTime = `coalesce(occurred_at, not_before)`
+// No event is due before it is written.
+const DueTime = `coalesce(occurred_at, greatest(not_before, created_at))`
 
 // DueColumns are the [WrittenColumns] of a scheduled event that is due.
 var DueColumns = strings.Replace(WrittenColumns, "occurred_at", DueTime, 1)

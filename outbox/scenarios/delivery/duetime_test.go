@@ -18,30 +18,32 @@ func TestTimeDefaultsToTheDueTime(t *testing.T) {
 	t.Parallel()
 	ctx, env := t.Context(), meshtest.New(t)
 	box := outbox.New(env.Pool)
-	due := time.Now().Add(-20 * time.Second).Truncate(time.Second)
-	given := due.Add(-time.Hour)
-	want := map[string]time.Time{"write": due, "publish": due, "rescheduled": due, "given": given, "sql write": due, "sql publish": due}
+	var want map[string]time.Time
 
 	reminder := func(way, consumer string, notBefore time.Time) mesh.Event {
 		return mesh.Event{Consumer: consumer, Type: "reminder.due", AggregateType: "way", AggregateID: way, Payload: []byte(`{}`), NotBefore: notBefore}
 	}
 	fixture.RequireNoError(t, box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		var began time.Time
+		fixture.RequireNoError(t, tx.QueryRow(ctx, `select now()`).Scan(&began))
+		due, given := began.Add(time.Millisecond), began.Add(-time.Hour)
+		want = map[string]time.Time{"write": due, "publish": due, "rescheduled": due, "given": given, "past": began, "sql write": due, "sql publish": due}
 		timed, debounced := reminder("given", "mail", due), reminder("debounced", "mail", time.Time{})
 		timed.Time = given
 		debounced.Debounce = mesh.Debounce{Key: "one", Quiet: 100 * time.Millisecond, AtMost: time.Minute}
-		written, err := box.Write(ctx, tx, reminder("write", "mail", due), reminder("rescheduled", "mail", due.Add(time.Hour)), timed, debounced)
+		written, err := box.Write(ctx, tx, reminder("write", "mail", due), reminder("rescheduled", "mail", due.Add(time.Hour)), timed, debounced, reminder("past", "mail", given))
 		if err != nil {
 			return err
 		}
 		want["debounced"] = written[3].Row.NotBefore
-		if !written[0].Row.Time.Equal(due) || !written[3].Row.Time.Equal(want["debounced"]) {
-			t.Errorf("Write returned the times %s and %s, want the due times", written[0].Row.Time, written[3].Row.Time)
+		if !written[0].Row.Time.Equal(due) || !written[4].Row.Time.Equal(began) || !written[3].Row.Time.Equal(want["debounced"]) {
+			t.Errorf("Write returned the times %s, %s and %s, want the due times", written[0].Row.Time, written[4].Row.Time, written[3].Row.Time)
 		}
 		_, err = box.Publish(ctx, tx, reminder("publish", "", due))
-		return errors.Join(err, box.Reschedule(ctx, tx, written[1].Row.ID, due))
+		_, writeErr := tx.Exec(ctx, `select mesh.schedule($1, 'mail', 'reminder.due', 'way', 'sql write', '{}')`, due)
+		_, publishErr := tx.Exec(ctx, `select mesh.publish('reminder.due', 'way', 'sql publish', '{}', not_before => $1)`, due)
+		return errors.Join(err, writeErr, publishErr, box.Reschedule(ctx, tx, written[1].Row.ID, due))
 	}))
-	fixture.Exec(t, env, `select mesh.schedule($1, 'mail', 'reminder.due', 'way', 'sql write', '{}')`, due)
-	fixture.Exec(t, env, `select mesh.publish('reminder.due', 'way', 'sql publish', '{}', not_before => $1)`, due)
 
 	waiting, err := outbox.ListScheduled(ctx, env.Pool, outbox.ScheduledFilter{}, 0, "")
 	if err != nil || len(waiting.Items) != len(want) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -109,12 +110,13 @@ func testJoin[Tx any](t *testing.T, env *meshtest.Env, box outbox.Client[Tx]) {
 	handleOneOrder(env, outbox.Handle(box, orderRoute, func(ctx context.Context, _ Tx, d mesh.Delivery[[]byte]) error {
 		ctx = outbox.Join(ctx)
 		err := box.InTx(ctx, func(ctx context.Context, _ Tx) error {
-			return errors.Join(followUp(ctx, box, "undone"), errNotYet)
+			requireBothWays(t, "a joined function", followUp(ctx, box, "mail"))
+			return errors.Join(followUp(outbox.Join(ctx), box, "undone"), errNotYet)
 		})
 		if !errors.Is(err, errNotYet) {
 			t.Errorf("InTx returned %v, want its function's error", err)
 		}
-		if err := box.InTx(ctx, func(ctx context.Context, _ Tx) error { return followUp(ctx, box, "mail") }); err != nil || d.Attempt == 3 {
+		if err := box.InTx(ctx, func(ctx context.Context, _ Tx) error { return followUp(outbox.Join(ctx), box, "mail") }); err != nil || d.Attempt == 3 {
 			return err
 		}
 		return errNotYet
@@ -185,7 +187,7 @@ func TestInTxNeedsNoChoiceWithoutAHandlersTransaction(t *testing.T) {
 	outliving := make(chan context.Context, 1)
 	handleOneOrder(env, outbox.Handle(box, orderRoute, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
 		outliving <- context.WithoutCancel(ctx)
-		return followUp(ctx, outbox.New(second), "mail")
+		return errors.Join(followUp(ctx, outbox.New(second), "mail"), followUp(outbox.Join(ctx), outbox.New(second), "elsewhere"))
 	}))
 	env.AwaitStatus(plain, outbox.StatusDispatched)
 
@@ -208,4 +210,30 @@ func TestApartIsRefusedOnTheHandlersOnlyConnection(t *testing.T) {
 		return followUp(outbox.Join(ctx), box, "mail")
 	}))
 	requireFollowUps(t, env, "mail", 1)
+}
+
+func TestInTxSeesThroughAWrapperOfThePool(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	db := stdlib.OpenDBFromPool(env.Pool)
+	t.Cleanup(func() { db.Close() })
+	plain, onSQL := outbox.New(env.Pool), outbox.NewSQL(db)
+	orm := outbox.NewORM(func(ctx context.Context) (*sql.Tx, error) { return db.BeginTx(ctx, nil) }, func(tx *sql.Tx) outbox.SQLTx { return tx })
+	handleOneOrder(env, outbox.Handle(outbox.New(fixture.WrappedPool{Pool: env.Pool}), orderRoute, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		requireBothWays(t, "a wrapper's handler", followUp(ctx, plain, "mail"))
+		requireBothWays(t, "database/sql", followUp(ctx, onSQL, "mail"))
+		for _, box := range []outbox.Client[*sql.Tx]{onSQL, orm} {
+			if err := followUp(outbox.Join(ctx), box, "mail"); err == nil || !strings.Contains(err.Error(), "use the handler's client") {
+				t.Errorf("Join with another type of transaction returned %v, want a refusal", err)
+			}
+		}
+		err := errors.Join(followUp(outbox.Join(ctx), plain, "mail"), followUp(ctx, outbox.New(tx), "nested"), followUp(outbox.Apart(ctx), orm, "log"))
+		if err != nil || d.Attempt == 2 {
+			return err
+		}
+		return errNotYet
+	}))
+	requireFollowUps(t, env, "mail", 1)
+	requireFollowUps(t, env, "nested", 1)
+	requireFollowUps(t, env, "log", 2)
 }

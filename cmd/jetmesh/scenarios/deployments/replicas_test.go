@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -72,6 +74,22 @@ func startOrders(env *meshtest.Env) (stop func()) {
 	return func() { stopHandler(); stopRelay() }
 }
 
+// awaitReplicatedDurables waits for NATS to copy the durables, which it does after their streams.
+func awaitReplicatedDurables(t *testing.T, m *mesh.Mesh) {
+	t.Helper()
+	for _, stream := range []string{m.Names.EventsStream(), m.Names.OutcomesStream()} {
+		meshtest.Await(t, "replicas of the durables of "+stream, func() bool {
+			durables, unanswered, err := natsconn.Of(m.JetStream()).Durables(t.Context(), stream)
+			return err == nil && len(unanswered) == 0 && !slices.ContainsFunc(durables, func(d *jetstream.ConsumerInfo) bool {
+				if d.Config.Durable == "" {
+					return false
+				}
+				return d.Cluster == nil || len(d.Cluster.Replicas) != 2 || !d.Cluster.Replicas[0].Current || !d.Cluster.Replicas[1].Current
+			})
+		})
+	}
+}
+
 func TestSetupOnAClusterOutlivesTheLossOfAServer(t *testing.T) {
 	t.Parallel()
 	cluster, c, env := clusterOfThree(t)
@@ -99,11 +117,17 @@ func TestSetupReplicatesStreamsThatWereGivenNoNumber(t *testing.T) {
 	requireReplicas(t, env.NewMesh(), 1)
 	c.expect(t, exitOK, "Streams: 0 created, 14 changed", "setup", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 3)
+	asksForOne := c.mesh(t, mesh.RoleHandler, mesh.Config{Topology: mesh.Topology{Replicas: 1}})
+	if err := meshaccess.Engine(asksForOne).Topology.VerifyAtStartup(t.Context()); err != nil {
+		t.Errorf("a program that asks for one replica cannot start: %v", err)
+	}
+	c.expect(t, exitOK, "keeps its 3 replicas", "topology", "apply", "--replicas=1")
 	meshtest.Await(t, "each replica to catch up", func() bool {
 		var out output
 		runHere(t.Context(), t, []string{"doctor", "--all", "--database-url=", "--nats-url", cluster.URL()}, &out, &out)
 		return strings.Contains(out.String(), "14 streams are replicated") && cluster.Behind(t.Context()) == ""
 	})
+	awaitReplicatedDurables(t, env.NewMesh())
 
 	cluster.StreamLeader("MESH_EVENTS").Kill()
 	startOrders(env)
