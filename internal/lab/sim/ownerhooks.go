@@ -26,6 +26,15 @@ var ownerHooks = feature{
 			})).Id
 		}
 	},
+	repair: func(w *world) {
+		for db, rows := range w.gather().rows {
+			for _, row := range rows {
+				if row.Consumer == pickup.Consumer && time.Until(row.NextRetryAt) > time.Minute { // the default backoff can outlast restWithin
+					w.replay(db, row, true)
+				}
+			}
+		}
+	},
 	safety: func(w *world, f *facts) {
 		for _, rows := range f.rows {
 			for _, row := range filter(rows, func(row client.Event) bool { return row.Consumer == pickup.Consumer }) {
