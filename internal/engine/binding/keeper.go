@@ -24,7 +24,7 @@ type Keeper struct {
 	Bucket       *kv.Bucket
 	Lists        *Lists
 	Subscription string
-	Routes       map[string]sibling.Database // by "consumer type"; none is Shared
+	Routes       map[string]sibling.Database // by "consumer type"
 
 	verdict atomic.Pointer[verdict]
 	homes   map[string]bool // of the databases on which the process was admitted

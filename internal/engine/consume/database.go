@@ -44,9 +44,7 @@ func (pool *Pool) makeBindings(subs []*Subscription) {
 	for _, s := range subs {
 		routes := map[string]sibling.Database{}
 		for r, db := range s.Databases {
-			if !db.Shared() {
-				routes[r.key()] = db
-			}
+			routes[r.key()] = db
 		}
 		if len(routes) > 0 && !s.AnyDatabase {
 			keeper := &binding.Keeper{Bus: pool.bus, Bucket: pool.registry.Checkpoints.Bucket, Lists: lists, Subscription: s.Name, Routes: routes}

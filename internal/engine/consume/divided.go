@@ -16,7 +16,7 @@ const (
 )
 
 // A divisionWatch tells the other processes in which databases this one handles events, and warns if theirs differ. They may
-// if several databases are older than the subscription's binding, or if a handler has a single connection.
+// if several databases are older than the subscription's binding.
 type divisionWatch struct {
 	pool     *Pool
 	known    bool // some handler knows its database

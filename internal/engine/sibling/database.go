@@ -32,7 +32,7 @@ type Database interface {
 	TakeWrote() bool
 	// RelayState reads whether the database needs a relay, and has had one. A Shared database must not be asked.
 	RelayState(ctx context.Context) (RelayState, error)
-	// QueryRow is like Exec, and scans the statement's one row.
+	// QueryRow is like Exec, and scans the statement's one row. On a Shared database it takes its turn.
 	QueryRow(ctx context.Context, statement string, args []any, dest ...any) error
 	// TakeWroteKeyless is TakeWrote for events that a second run of the handler would write again.
 	TakeWroteKeyless() bool

@@ -21,6 +21,14 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
+	if db.Shared() {
+		c := db.Acquire(ctx)
+		defer c.Release()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		ctx = context.WithoutCancel(ctx) // pgx would close the only connection
+	}
 	t, err := db.Begin(sibling.OwnTransaction(ctx))
 	if err != nil {
 		return err

@@ -103,6 +103,27 @@ func (s *twoServices) move(from, to string, opts outbox.MoveOptions) (outbox.Mov
 
 func databaseOf(env *meshtest.Env) outbox.Database { return outbox.Database{DB: env.Pool} }
 
+func TestFurtherDatabaseOnASingleConnectionTakesNoEvent(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		startOnOneConnection := func(env *meshtest.Env) *logtest.Log {
+			conn, err := env.Pool.Acquire(s.t.Context())
+			requireNoError(s.t, err)
+			s.t.Cleanup(conn.Release)
+			log, _ := s.startOn(env, outbox.Handle(outbox.New(conn), charged, enter))
+			return log
+		}
+		startOnOneConnection(s.billing)
+		log := startOnOneConnection(s.further())
+		s.expectAllIn(s.billing)
+		time.Sleep(time.Minute) // the checks take turns with the handlers
+		s.expectAllIn(s.billing)
+		if !log.Has(waitsLine) {
+			s.t.Errorf("the further process has logged:\n%s", log)
+		}
+	})
+}
+
 func TestFurtherDatabaseTakesNoEventUntilAMove(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
