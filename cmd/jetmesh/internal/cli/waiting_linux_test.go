@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
