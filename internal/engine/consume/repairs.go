@@ -131,6 +131,9 @@ func (w *connectionWait) ComparesMark() bool {
 func (w *connectionWait) AwaitsRepair(ctx context.Context, s sibling.Session) bool {
 	d := w.d
 	if d.r.pool.bindings[d.r.sub.Name].holdsBack() {
+		if d.permit != nil {
+			d.r.limiter.Refund(d.permit)
+		}
 		return true
 	}
 	return d.r.pool.keepers.Doubts(ctx, d.r.sub.database(&d.event), s) || d.repairStep() != runNow

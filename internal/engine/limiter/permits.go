@@ -170,6 +170,14 @@ func (l *Limiter) Use(p *Permit) {
 	})
 }
 
+// Refund undoes [Limiter.Use] for a handler that was not called after all. The pause after a late start stays.
+func (l *Limiter) Refund(p *Permit) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p.used = false
+	p.late = false
+}
+
 // demand returns this process's entry for the shared state, and the unused start time to refund. It first gives up the
 // spare slots if the process's turn is over or they have been idle for idleSlotKeepTime.
 func (l *Limiter) demand() (me participant, unused time.Time) {

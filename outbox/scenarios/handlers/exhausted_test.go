@@ -189,7 +189,7 @@ func TestOnlyAReplayRunsTheHandlerAfterOnExhausted(t *testing.T) {
 					}
 					return add(ctx, tx, d.ID, "shipped")
 				}), func(ctx context.Context, tx *sql.Tx, d rawDelivery, _ error) error {
-					driver.LoseCommit.Store(true)
+					driver.LoseCommit(ctx, tx)
 					return add(ctx, tx, d.ID, "failed")
 				})
 			}

@@ -61,7 +61,7 @@ func TestSQLHandlersHaveOneEffect(t *testing.T) {
 				case 3:
 					_, _ = tx.ExecContext(ctx, `select 1/0`)
 				case 4:
-					driver.LoseCommit.Store(true)
+					driver.LoseCommit(ctx, tx)
 				}
 				return nil
 			}))
