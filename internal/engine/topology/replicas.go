@@ -7,12 +7,14 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -181,7 +183,39 @@ func (m *Manager) Replicate(ctx context.Context) (states []meshtype.StreamState,
 		}
 		states = append(states, st)
 	}
+	m.awaitCopies(ctx, states)
 	return states, nil
+}
+
+// copyWait is how long [Manager.Replicate] waits for NATS to copy the durables.
+const copyWait = time.Minute
+
+// awaitCopies waits for the durables of the changed streams. NATS copies them after their stream, and until then the loss
+// of one server can stop a subscriber.
+func (m *Manager) awaitCopies(ctx context.Context, states []meshtype.StreamState) {
+	ctx, cancel := context.WithTimeout(ctx, copyWait)
+	defer cancel()
+	for i := range states {
+		st := &states[i]
+		if st.State != meshtype.StreamChanged || st.Stream != m.bus.Names.EventsStream() && st.Stream != m.bus.Names.OutcomesStream() {
+			continue
+		}
+		for b := retry.Start(100*time.Millisecond, time.Second); !m.hasCopiedDurables(ctx, st.Stream); b.Wait(ctx) {
+			if ctx.Err() != nil {
+				st.Note += "; NATS is still copying its durables, so stop no server yet"
+				break
+			}
+		}
+	}
+}
+
+func (m *Manager) hasCopiedDurables(ctx context.Context, stream string) bool {
+	durables, unanswered, err := m.bus.JS.Durables(ctx, stream)
+	isBehind := func(follower *jetstream.PeerInfo) bool { return !follower.Current }
+	lacksCopies := func(d *jetstream.ConsumerInfo) bool {
+		return d.Config.Durable != "" && (d.Cluster == nil || len(d.Cluster.Replicas) < SafeReplicas-1 || slices.ContainsFunc(d.Cluster.Replicas, isBehind))
+	}
+	return err == nil && len(unanswered) == 0 && !slices.ContainsFunc(durables, lacksCopies)
 }
 
 // replicate gives one stream three replicas, or returns NATS's refusal.

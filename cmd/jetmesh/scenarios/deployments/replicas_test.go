@@ -14,7 +14,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
@@ -74,22 +73,6 @@ func startOrders(env *meshtest.Env) (stop func()) {
 	return func() { stopHandler(); stopRelay() }
 }
 
-// awaitReplicatedDurables waits for NATS to copy the durables, which it does after their streams.
-func awaitReplicatedDurables(t *testing.T, m *mesh.Mesh) {
-	t.Helper()
-	for _, stream := range []string{m.Names.EventsStream(), m.Names.OutcomesStream()} {
-		meshtest.Await(t, "replicas of the durables of "+stream, func() bool {
-			durables, unanswered, err := natsconn.Of(m.JetStream()).Durables(t.Context(), stream)
-			return err == nil && len(unanswered) == 0 && !slices.ContainsFunc(durables, func(d *jetstream.ConsumerInfo) bool {
-				if d.Config.Durable == "" {
-					return false
-				}
-				return d.Cluster == nil || len(d.Cluster.Replicas) != 2 || !d.Cluster.Replicas[0].Current || !d.Cluster.Replicas[1].Current
-			})
-		})
-	}
-}
-
 func TestSetupOnAClusterOutlivesTheLossOfAServer(t *testing.T) {
 	t.Parallel()
 	cluster, c, env := clusterOfThree(t)
@@ -127,7 +110,6 @@ func TestSetupReplicatesStreamsThatWereGivenNoNumber(t *testing.T) {
 		runHere(t.Context(), t, []string{"doctor", "--all", "--database-url=", "--nats-url", cluster.URL()}, &out, &out)
 		return strings.Contains(out.String(), "14 streams are replicated") && cluster.Behind(t.Context()) == ""
 	})
-	awaitReplicatedDurables(t, env.NewMesh())
 
 	cluster.StreamLeader("MESH_EVENTS").Kill()
 	startOrders(env)
