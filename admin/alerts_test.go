@@ -209,6 +209,7 @@ func TestPlannedWorkAndBriefProblemsDoNotAlert(t *testing.T) {
 		later.NotBefore = time.Now().Add(time.Hour)
 		p.Write(later)
 		blocked := p.scheduleBlocked()
+		time.Sleep(5 * time.Second) // a process that starts needs all streams
 		m := p.NewMesh()
 		p.check(nil, m.JetStream().DeleteStream(t.Context(), m.Names.AuditStream())) // only doctor finds this
 		p.serve(p.Pool)

@@ -121,7 +121,7 @@ func TestCancellingSaysWhatTheHandlerDid(t *testing.T) {
 		var runs runLog
 		locked, unlock := context.WithCancel(t.Context())
 		defer unlock()
-		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			if !runs.start(d.ID) {
 				return nil
 			}
@@ -131,7 +131,9 @@ func TestCancellingSaysWhatTheHandlerDid(t *testing.T) {
 				return ctx.Err()
 			}
 			return nil
-		}))
+		})
+		sub.Timeout = 10 * time.Minute
+		o.Handle(sub)
 		ids := o.writeFor("mail", "finishes", "deaf")
 		time.Sleep(5 * time.Second)
 		for i, want := range []string{"succeeded", "running"} {

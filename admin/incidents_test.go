@@ -84,7 +84,7 @@ func TestHandlersThatFinishNothingAndTypesWithoutAHandlerNeedAPerson(t *testing.
 	})
 }
 
-func TestLongJobsWithAQueueAreStalledOnlyOnceTheyTimeOut(t *testing.T) {
+func TestLongJobsWithAQueueNeedAPersonOnlyOnceTheyTimeOut(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
 		sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() })
@@ -94,9 +94,7 @@ func TestLongJobsWithAQueueAreStalledOnlyOnceTheyTimeOut(t *testing.T) {
 		o.write("export", 4)
 		for range 7 {
 			time.Sleep(31 * time.Second)
-			if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
-				t.Fatalf("the overview says: %s", verdict)
-			}
+			o.expectNobodyCalled()
 			for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
 				if f.Subject == "export" && f.Level != "ok" {
 					t.Fatalf("doctor says: %s", f.Found)
@@ -120,6 +118,7 @@ func TestLongJobExplainsOnlyTheWaitsThatItCauses(t *testing.T) {
 				return errors.New("the report is empty")
 			})
 			sub.Concurrency = slots
+			sub.Timeout = 10 * time.Minute
 			o.Handle(sub)
 			o.write(consumer, 4)
 		}
@@ -374,13 +373,13 @@ func TestProcessWithALongJobIsNotStuckWhenAnotherFinishesItsOwn(t *testing.T) {
 		for _, takes := range []time.Duration{5 * time.Minute, 90 * time.Second} {
 			sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return retry.Sleep(ctx, takes) })
 			sub.Concurrency = 1
+			sub.Timeout = 10 * time.Minute
 			o.Handle(sub)
 		}
 		o.write("export", 8)
 		time.Sleep(115 * time.Second)
-		if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
-			t.Errorf("the overview says: %s", verdict)
-		}
+		o.expectHealth("export", "stalled notice") // of the long run, which calls nobody
+		o.expectNobodyCalled()
 	})
 }
 

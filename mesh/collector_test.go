@@ -120,7 +120,7 @@ func TestEventsMakeNoSeries(t *testing.T) {
 	e := start(t)
 	s := mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-	s.AwaitHandler = 1
+	s.AwaitHandler = mesh.Off
 	p := e.handle(s, mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	before := 0
 	const types = 2000

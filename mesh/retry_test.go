@@ -160,7 +160,7 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 				sub.Timeout = 100 * time.Millisecond
 			}
 			sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-			sub.AwaitHandler = 1
+			sub.AwaitHandler = mesh.Off
 			e := &env{t: t, Names: e.Names, js: e.js, source: e.source, connect: e.connect}
 			p := e.handle(sub)
 			ev := e.event(consumer)

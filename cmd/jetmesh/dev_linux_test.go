@@ -126,7 +126,7 @@ func TestDevEndsWhenItsPostgresDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	dev.Wait(exitFailure)
-	if got := dev.Stderr.String(); !strings.Contains(got, "\njetmesh: postgres: the server ended (signal: killed)") {
+	if got := dev.Stderr.String(); !strings.Contains("\n"+got, "\njetmesh: postgres: the server ended (signal: killed)") {
 		t.Errorf("it says %s", got)
 	}
 	if left := processesIn(t, data); len(left) != 0 {

@@ -54,7 +54,7 @@ func (t *transition) handleReply() {
 		// outcome and no undo: there the repeat may be the only evidence that the request took effect.
 	case s == nil:
 		t.ignore(EntryForeign, "")
-		if t.m.Key != "" && !t.hasEarlyUndo() {
+		if t.m.Key != "" && !slices.Contains(t.Seen, clean(t.m.Key)) {
 			t.reportLooseEnd(t.earlyAnswer())
 		}
 	case s.Status == StepAnswered || s.Status == StepDone:

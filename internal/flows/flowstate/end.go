@@ -162,7 +162,10 @@ func (t *transition) end() {
 	t.settleRefusals()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
-		case l.IfUndone && t.Cause == nil, l.Answer.Type == TypeUndone && t.Cause != nil:
+		case l.IfUndone && t.Cause == nil:
+			return true
+		case l.Answer.Type == TypeUndone && t.Cause != nil:
+			t.keepEarlyUndo(l.Key)
 			return true
 		case l.Mismatch != "":
 			s := t.stepWith(l.Key)

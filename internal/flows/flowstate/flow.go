@@ -76,7 +76,7 @@ type Flow struct {
 	// without that list.
 	Blank []string `json:"blank,omitzero"`
 	// Seen holds the ids of the published events that the flow has handled, and of the event whose handler started it. It
-	// detects the duplicates that a rebuild sends.
+	// detects the duplicates that a rebuild sends. After a restore it also holds keys; see keepEarlyUndo.
 	Seen      []string   `json:"seen,omitempty"`
 	LooseEnds []LooseEnd `json:"looseEnds,omitempty"`
 	// Ended is the state in which the flow had finished. It is set only while the flow is reopened for a loose end.

@@ -30,10 +30,12 @@ func (t *transition) noteEarlyUndo() {
 		Mismatch: fmt.Sprintf("request %s for %s had an undo before a restore, which has lost the record of both", key, clean(t.m.AggregateID))})
 }
 
-// hasEarlyUndo reports whether the message's request was undone before the restore. Its success is then out of date, even
-// if it arrives later.
-func (t *transition) hasEarlyUndo() bool {
-	return slices.ContainsFunc(t.LooseEnds, func(l LooseEnd) bool { return l.Key == clean(t.m.Key) && l.Answer.Type == TypeUndone })
+// keepEarlyUndo lets an undone flow remember a request that it had undone before the restore. The request's success may
+// still arrive, and is out of date.
+func (t *transition) keepEarlyUndo(key string) {
+	if !slices.Contains(t.Seen, key) {
+		t.Seen = append(t.Seen, key)
+	}
 }
 
 // handleForgottenUndo handles the report that the flow had sent an undo before a restore. The undo may not have run, so the

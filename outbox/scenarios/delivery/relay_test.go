@@ -285,7 +285,7 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 			sub = mesh.Handle(mesh.RawRoute(c.consumer, mesh.AnyType), c.handle)
 		}
 		sub.Backoff = never
-		sub.AwaitHandler = 1
+		sub.AwaitHandler = mesh.Off
 		if c.code == mesh.CodeTimeout {
 			sub.Timeout = 50 * time.Millisecond
 		}

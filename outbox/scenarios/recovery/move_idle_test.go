@@ -18,7 +18,9 @@ func TestMarkProvesTheDatabaseOfASubscriberWhoseNotesArePurged(t *testing.T) {
 		s.shop.Relay(outbox.RelayConfig{})
 		// The wrong database has a mark too, and the subscriber has once run there.
 		for _, home := range []*meshtest.Env{s.shop, s.billing} {
-			_, stop := s.shop.Handle(outbox.Handle(outbox.New(home.Pool), mesh.RawRoute("billing", mesh.AnyType), noEffect))
+			sub := outbox.Handle(outbox.New(home.Pool), mesh.RawRoute("billing", mesh.AnyType), noEffect)
+			sub.AnyDatabase = true
+			_, stop := s.shop.Handle(sub)
 			s.handle(1)
 			stop()
 			_, err := home.Pool.Exec(s.t.Context(), `delete from mesh.inbox`)

@@ -105,7 +105,9 @@ func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 			}
 			// Mail and stock have notes here from an earlier version of their handlers.
 			r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
-			r.SettleAll(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("mail", mesh.AnyType), fixture.Effect), outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect))
+			stock := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect)
+			stock.AnyDatabase = true // so it is not bound to this one
+			r.SettleAll(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("mail", mesh.AnyType), fixture.Effect), stock)
 			if unnamed {
 				r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
 				r.SettleAll(subs...)
