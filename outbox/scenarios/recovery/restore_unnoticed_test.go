@@ -106,7 +106,8 @@ func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 			// Mail and stock have notes here from an earlier version of their handlers.
 			r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
 			stock := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("stock", mesh.AnyType), fixture.Effect)
-			stock.AnyDatabase = true // so it is not bound to this one
+			stock.AnyDatabase = true
+			subs[3].AnyDatabase = true
 			r.SettleAll(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("mail", mesh.AnyType), fixture.Effect), stock)
 			if unnamed {
 				r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
