@@ -9,16 +9,19 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
 // AwaitTopology is [mesh.Mesh.ApplyTopology] for a starting server: it tries again while NATS does not answer, as on a
-// slow disk. It returns an answer that refuses a stream, such as for too few servers.
+// slow disk, and while streams are missing that its user may not create. It returns an answer that refuses a
+// stream, such as for too few servers.
 func AwaitTopology(ctx context.Context, m *mesh.Mesh, t mesh.Topology) error {
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
 		err := m.ApplyTopology(ctx, t)
-		if !bus.Unreachable(err) || errors.As(err, new(*jetstream.APIError)) || ctx.Err() != nil || m.Conn().IsClosed() {
+		waits := bus.Unreachable(err) && !errors.As(err, new(*jetstream.APIError)) || meshaccess.Engine(m).Bus.AwaitsStreams(err)
+		if !waits || ctx.Err() != nil || m.Conn().IsClosed() {
 			return err
 		}
 		logging.Retry(*m.Logger(), err).Msg("cannot create or check the streams yet, retrying")

@@ -48,7 +48,7 @@ func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
 		"retention":    {"96h0m0s", path + ":6"},
 		"database-url": {"postgres://alias/db", "DATABASE_URL"},
 		"config":       {path, "JETMESH_CONFIG"},
-		"replicas":     {"same as existing streams, or the fewest that the account allows", "default"},
+		"replicas":     {"same as existing streams, or 3 on a cluster", "default"},
 		"nats-url":     {"", "default"},
 	} {
 		if got := all[name]; got.Value != want[0] || got.From != want[1] {
