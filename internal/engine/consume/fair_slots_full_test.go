@@ -20,7 +20,7 @@ type fairOrder struct {
 }
 
 func newFairOrder(t *testing.T) *fairOrder {
-	r := newRunner(newPool(t), &Subscription{Name: "orders", Concurrency: 6, Ordered: true, FairBy: "tenant"})
+	r := newRunner(newPool(t), &Subscription{Name: "orders", Concurrency: 7, Ordered: true, FairBy: "tenant"}) // one slot is kept for quiet tenants
 	r.gate.notPausedAt(time.Hour)
 	r.order.tenure = t.Context()
 	r.order.leaseDeadline = expiry.After(time.Now(), time.Hour)
