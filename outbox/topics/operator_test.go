@@ -240,7 +240,9 @@ func TestADetachedCloneDeliversOnlyItsOwnEvents(t *testing.T) {
 	e.check(err)
 	e.exec(`truncate seen, mesh.inbox`)
 	e.relay()
-	e.Handle(e.loyalty(mesh.FromOldest))
+	sub := e.loyalty(mesh.FromOldest)
+	sub.AnyDatabase = true // its name is bound to the original
+	e.Handle(sub)
 	e.publish(7, 9)
 	e.expectSeen([2]int{7, 9})
 }
