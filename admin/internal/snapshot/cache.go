@@ -187,7 +187,8 @@ func (c *Cache) Peek() Snapshot {
 // Known is [Cache.Peek] for a caller that would take an empty snapshot for a fact. Just after the start, it waits briefly
 // for the first one, and reports whether that has come.
 func (c *Cache) Known(ctx context.Context) (snap Snapshot, ok bool) {
-	if snap = c.Peek(); snap.At.IsZero() {
+	snap = c.Peek()
+	if snap.At.IsZero() {
 		snap = c.Recent(ctx)
 	}
 	return snap, !snap.At.IsZero()
