@@ -76,7 +76,7 @@
 //     counts too. After the fifth failed pass the saga is dead and a mesh.saga.dead event is written.
 //     [Operator.Replay] restarts the compensation. Within RelayConfig.RetryFor, a pass that fails but ends sets the
 //     count back to one.
-//   - If no relay claims a due saga for 30 s, any executor with its actions does; see [New].
+//   - If no relay runs, any executor with its actions claims an overdue saga; see [New].
 //   - The executor's immediate rollback and the relay run the same Compensate, with the stored request and result.
 //     Leases and delays use only the database's clock.
 //

@@ -122,8 +122,8 @@ type Executor struct {
 
 // New returns an Executor. The error lists all invalid settings.
 //
-// For as long as the program holds the executor, it stands in for a missing relay: every 30 s it undoes the sagas of
-// its actions that have been due for 30 s. So does its first saga with a call, which then takes up to 5 s longer.
+// For as long as the program holds the executor, it stands in for a missing relay: every 30 s it undoes the overdue
+// sagas of its actions, up to seven days old. So does its first saga with a call, which then takes up to 30 s longer.
 func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())

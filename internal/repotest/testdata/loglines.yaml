@@ -264,7 +264,7 @@
   note: "Another database runs this subscriber's name, so this process takes none of its events. The field `remedy` has the command that moves the subscriber."
 - lines:
     - "one subscription runs on several databases, and each gets only some of its events"
-  note: "The databases ran the name before it was bound, or a handler has a single connection. The field `remedy` has the command that chooses one."
+  note: "The databases ran the name before it was bound. The field `remedy` has the command that chooses one."
 - lines:
     - "the subscription waits for an operator's command: if that was interrupted, run it again"
   note: "The field `command` has the command line, without its flags for the database."
