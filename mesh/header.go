@@ -6,9 +6,9 @@ import (
 	"jetmesh/internal/engine/travel"
 )
 
-// WithHeader returns a context that carries a header, such as the tenant of a request. An event that is written with
-// this context gets the header only if its client lists the name; see outbox.Client.WithContextHeaders. The value ""
-// removes the header.
+// WithHeader returns a context that carries a header, such as the tenant of a request. Each event that is written
+// with this context gets the header "tenant", and the others that its client lists; see outbox.Client.WithContextHeaders.
+// The value "" removes the header.
 //
 // The name "baggage" stands for the context's OpenTelemetry baggage, in the W3C's format.
 func WithHeader(ctx context.Context, name, value string) context.Context {

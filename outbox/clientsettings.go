@@ -9,12 +9,13 @@ import (
 )
 
 // WithContextHeaders returns a client whose events get the named headers from their context: those of [mesh.WithHeader],
-// and in a handler those of its event. An event's own header wins, even if it is empty. Each call adds to the list.
+// and in a handler those of its event. An event's own header wins, even if it is empty. Each call adds to the list. The
+// header "tenant" needs no listing, because it always travels.
 //
-//	box = box.WithContextHeaders("tenant", "baggage")
+//	box = box.WithContextHeaders("region", "baggage")
 //
 // It applies to written, published, scheduled and debounced events, to [Client.CancelDebounced] and to
-// [Client.SetRecurring]. A flow keeps the headers of its Start for all its requests. Mind that "tenant" also shows an event to that tenant's webhooks.
+// [Client.SetRecurring]. A flow keeps the headers of its Start for all its requests.
 //
 // "baggage" is OpenTelemetry's baggage. If it exceeds 2 KiB, the event is written without it, and a warning is logged.
 //

@@ -139,7 +139,7 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 //
 // Make e as you would to write or publish it. It names the events by its Consumer, its Type and its Debounce.Key. Without
 // a key, it names those about its aggregate, whatever their keys. Its other fields are ignored, except for the header
-// tenant, which may come from [Client.WithContextHeaders]. With a tenant, it names no other tenant's events. Without one,
+// tenant, which may come from the context. With a tenant, it names no other tenant's events. Without one,
 // it names every tenant's.
 //
 // An event whose transaction has not committed is not found, so lock the aggregate's row in both transactions.

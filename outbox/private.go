@@ -66,7 +66,6 @@ func (c Client[Tx]) contextHeaders() travel.List { return c.headers }
 func (c Client[Tx]) anyBefore(ctx context.Context, tx any) error { return c.runBefore(ctx, tx.(Tx)) }
 
 func (c Client[Tx]) plain() any {
-	c.headers = nil
 	c.before = nil
 	return c
 }

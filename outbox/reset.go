@@ -2,11 +2,9 @@ package outbox
 
 import (
 	"context"
-	"slices"
 
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 )
@@ -26,8 +24,7 @@ import (
 // leave its transaction idle for a minute at most. Its lock_timeout is 250 ms, so that the read model's readers do not
 // queue behind it for longer.
 //
-// If the client has [Client.WithBeforeHandler] or lists the header "tenant", a statement of empty fails where row-level
-// security applies, since it would miss rows. Use truncate.
+// A statement of empty fails where row-level security applies, since it could miss rows. Use truncate.
 //
 // Each of the consumer's handlers takes one more round trip.
 func OnReset[Tx any](c Client[Tx], consumer string, empty func(ctx context.Context, tx Tx) error) mesh.Subscription {
@@ -35,8 +32,7 @@ func OnReset[Tx any](c Client[Tx], consumer string, empty func(ctx context.Conte
 	transact := func(ctx context.Context, fn func(anydriver.Conn, func() error) error) error {
 		return db.Transact(ctx, func(tx Tx, conn anydriver.Conn) error { return fn(conn, func() error { return empty(ctx, tx) }) })
 	}
-	perTenant := c.before != nil || slices.Contains(c.headers, tenant.Header)
-	sub := db.Bind(meshaccess.Private.ReadModel(consumer, &readmodel.Model{Consumer: consumer, Schema: db.Schema, Database: db, Transact: transact, PerTenant: perTenant}))
+	sub := db.Bind(meshaccess.Private.ReadModel(consumer, &readmodel.Model{Consumer: consumer, Schema: db.Schema, Database: db, Transact: transact}))
 	if empty == nil {
 		sub = sub.Invalid(&mesh.FieldError{Field: "empty", Reason: "of OnReset is nil: give the function that empties the read model"})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
 	"jetmesh/internal/text/errortext"
@@ -54,14 +55,14 @@ func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int
 
 // Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its
 // idempotency key. The relay leaves it alone until the transaction ends. If a written and a published event have the same
-// key, the key names the written one. If the client lists the header "tenant" and the context has one, another tenant's
-// event is refused with a [mesh.FieldError].
+// key, the key names the written one. If the context has a tenant, another tenant's event is refused with a
+// [mesh.FieldError].
 func (c Client[Tx]) Reschedule(ctx context.Context, tx Tx, idOrKey string, notBefore time.Time) error {
 	conn, err := c.conn(tx)
 	if err != nil {
 		return err
 	}
-	return c.schema.reschedule(ctx, conn, idOrKey, c.headers.Tenant(ctx), notBefore)
+	return c.schema.reschedule(ctx, conn, idOrKey, travel.Tenant(ctx), notBefore)
 }
 
 // Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The event is named as for
@@ -71,7 +72,7 @@ func (c Client[Tx]) Cancel(ctx context.Context, tx Tx, idOrKey string) error {
 	if err != nil {
 		return err
 	}
-	return c.schema.cancel(ctx, conn, idOrKey, c.headers.Tenant(ctx))
+	return c.schema.cancel(ctx, conn, idOrKey, travel.Tenant(ctx))
 }
 
 // ListScheduled is [ListScheduled] for this schema.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/outbox/internal/inbox"
@@ -38,8 +39,8 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 }
 
 // RemoveRecurring removes a schedule in the caller's transaction, and reports whether there was one. It refuses the
-// name of a schedule from [Client.Recur], as [Client.SetRecurring] does. If the client lists the header "tenant", it also
-// refuses a schedule of another tenant than the context's.
+// name of a schedule from [Client.Recur], as [Client.SetRecurring] does. It also refuses a schedule of another
+// tenant than the context's.
 //
 // Events that the schedule has made are still delivered. If it is not paused, so are those that are due but that no
 // relay has made yet.
@@ -53,7 +54,7 @@ func (c Client[Tx]) RemoveRecurring(ctx context.Context, tx Tx, name string) (re
 	inbox.NoteWrite(ctx)
 	err = recurring.CheckName(name)
 	if err == nil {
-		removed, err = recurring.Unset(ctx, conn, c.schema, name, errortext.Storable(c.headers.Tenant(ctx)))
+		removed, err = recurring.Unset(ctx, conn, c.schema, name, errortext.Storable(travel.Tenant(ctx)))
 	}
 	if err != nil {
 		return false, fmt.Errorf("outbox: remove recurring event %.128q: %w", name, c.schema.explainMissing(err))

@@ -26,7 +26,7 @@ type request struct {
 // scopeOf returns the value of the column service, within which a Work.ID is unique. Each tenant has its own. No
 // service's name has a slash.
 func (x *Executor) scopeOf(ctx context.Context) string {
-	name := travel.List(x.cfg.ContextHeaders).Tenant(ctx)
+	name := travel.Tenant(ctx)
 	if name == "" {
 		return x.cfg.Service
 	}

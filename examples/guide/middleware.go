@@ -7,16 +7,11 @@ import (
 	"os"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/service"
 )
-
-func TenantClient(db *pgxpool.Pool) outbox.Client[pgx.Tx] {
-	return outbox.New(db).WithContextHeaders("tenant")
-}
 
 func PlaceOrderFor(ctx context.Context, box outbox.Client[pgx.Tx], tenant string, o Order) error {
 	return PlaceOrder(mesh.WithHeader(ctx, "tenant", tenant), box, o)

@@ -1,12 +1,15 @@
 package guide
 
-import "testing"
+import (
+	"jetmesh/outbox"
+	"testing"
+)
 
 func TestTenantOfARequestReachesTheHandlersTransaction(t *testing.T) {
 	s := newShop(t)
 	_, err := s.Pool.Exec(t.Context(), `alter table members add tenant text default current_setting('app.tenant', true)`)
 	s.check(err)
-	box := WithRowSecurity(TenantClient(s.Pool))
+	box := WithRowSecurity(outbox.New(s.Pool))
 	s.Use(ReportErrors)
 	s.Handle(Loyalty(box))
 	s.check(PlaceOrderFor(t.Context(), box, "acme", order))
@@ -16,7 +19,7 @@ func TestTenantOfARequestReachesTheHandlersTransaction(t *testing.T) {
 
 func TestEventWithoutATenantIsNotHandled(t *testing.T) {
 	s := newShop(t)
-	s.Handle(Loyalty(WithRowSecurity(TenantClient(s.Pool))))
+	s.Handle(Loyalty(WithRowSecurity(outbox.New(s.Pool))))
 	s.check(PlaceOrder(t.Context(), s.box, order))
 	s.Settle()
 	s.want(`select count(*) from members`, "0")

@@ -42,7 +42,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{Env: meshtest.New(t)}
 	c := trial{world: w, t: t, id: "reader"}
 	w.other = meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), w.NC)
-	w.box = outbox.New(w.Pool).WithContextHeaders("tenant")
+	w.box = outbox.New(w.Pool)
 	w.flows = flow.New(w.box, flow.Definition[int]{Name: "order", Steps: []flow.Step[int]{flow.Await[int](paid).Within(time.Hour)}})
 	w.commands = command.Commands{Mesh: w.NewMesh()}
 	var err error

@@ -77,7 +77,7 @@ func TestListedHeadersTravelInEveryKindOfWrite(t *testing.T) {
 	var seen lines
 	env.Handle(mesh.Handle(counted.Subscriber("reader", mesh.FromOldest), record(&seen)))
 	env.Settle()
-	writeInEveryWay(t, env.Outbox.WithContextHeaders("tenant", "baggage"))
+	writeInEveryWay(t, env.Outbox.WithContextHeaders("baggage"))
 	env.Advance(2 * time.Hour)
 	env.Settle()
 	each := []string{"debounced acme gold", "debounced zeta gold", "later acme gold", "one acme gold", "own zeta gold"}
@@ -93,20 +93,20 @@ func TestListedHeadersTravelInEveryKindOfWrite(t *testing.T) {
 		_, err := env.Outbox.Write(ctx, tx, numbers("reader").New("unlisted", 0))
 		return err
 	}))
-	x := sagatest.New(t, env, saga.Config{ContextHeaders: []string{"tenant"}}).Executor
+	x := sagatest.New(t, env, saga.Config{}).Executor
 	must(t, saga.Execute(requestOf(t, "acme"), x, saga.Work[*notebook]{
 		Aggregate: new(notebook),
 		Logic:     func(_ context.Context, n *notebook) error { n.Raise(numbers("reader").New("saga", 0)); return nil },
 		Save:      func(context.Context, pgx.Tx, *notebook) error { return nil },
 	}))
 	env.Settle()
-	wantLines(t, sorted(&seen), "saga acme", "unlisted")
+	wantLines(t, sorted(&seen), "saga acme", "unlisted acme")
 }
 
 func TestEventsOfABatchLendEachOtherNothing(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{RealDelays: true})
-	box := env.Outbox.WithContextHeaders("tenant", "baggage")
+	box := env.Outbox.WithContextHeaders("baggage")
 	env.Use(func(ctx context.Context, d delivery, next func(context.Context) error) error {
 		if tenant := d.Headers["customer"]; tenant != "" {
 			ctx = mesh.WithHeader(ctx, "tenant", tenant)

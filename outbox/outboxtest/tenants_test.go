@@ -51,7 +51,7 @@ func TestTenantsShareNoWorkID(t *testing.T) {
 func TestKeyOfAnotherTenantIsTaken(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
-	box := env.Outbox.WithContextHeaders("tenant")
+	box := env.Outbox
 	for key, notBefore := range map[string]time.Time{"now": {}, "later": time.Now().Add(time.Hour)} {
 		for _, e := range []mesh.Event{numbers("reader").New("23", 0), counted.New("23", 0)} {
 			e.IdempotencyKey, e.NotBefore = key, notBefore
@@ -76,7 +76,7 @@ func TestKeyOfAnotherTenantIsTaken(t *testing.T) {
 func TestTenantChangesOnlyItsScheduledEvents(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
-	box := env.Outbox.WithContextHeaders("tenant")
+	box := env.Outbox
 	for _, e := range []mesh.Event{numbers("reader").New("23", 0), counted.New("23", 0)} {
 		e.IdempotencyKey, e.NotBefore = "due:23", time.Now().Add(time.Hour)
 		write := box.Write
@@ -108,7 +108,7 @@ func TestTenantChangesOnlyItsScheduledEvents(t *testing.T) {
 func TestTenantChangesOnlyItsSchedules(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
-	box := env.Outbox.WithContextHeaders("tenant")
+	box := env.Outbox
 	set := func(ctx context.Context, tx pgx.Tx) error {
 		return box.SetRecurring(ctx, tx, outbox.Recurring{Name: "invoice", Cron: "0 6 1 * *", Event: counted.New("1", 0)})
 	}
@@ -162,7 +162,7 @@ func TestKeyOfAnotherTenantsErasedEventIsTaken(t *testing.T) {
 		e := numbers("reader").New(tenant+"-20", 0)
 		e.IdempotencyKey = "paid:20"
 		return commitAs(t, env, tenant, func(ctx context.Context, tx pgx.Tx) error {
-			_, err := env.Outbox.WithContextHeaders("tenant").Write(ctx, tx, e)
+			_, err := env.Outbox.Write(ctx, tx, e)
 			return err
 		})
 	}

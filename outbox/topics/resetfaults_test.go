@@ -302,21 +302,11 @@ func TestResetNeedsOnResetOnTheHandlersDatabase(t *testing.T) {
 }
 
 func TestResetFailsIfRowSecurityHidesTheReadModel(t *testing.T) {
-	resetUnderRowSecurity(t, func(box outbox.Client[pgx.Tx]) outbox.Client[pgx.Tx] {
-		return box.WithBeforeHandler(func(context.Context, pgx.Tx) error { return nil })
-	})
-}
-
-func TestResetFailsIfRowSecurityHidesTheReadModelOfABatchHandler(t *testing.T) {
-	resetUnderRowSecurity(t, func(box outbox.Client[pgx.Tx]) outbox.Client[pgx.Tx] { return box.WithContextHeaders("tenant") })
-}
-
-func resetUnderRowSecurity(t *testing.T, with func(outbox.Client[pgx.Tx]) outbox.Client[pgx.Tx]) {
 	t.Parallel()
 	var statement atomic.Value
 	statement.Store(`delete from seen`)
 	e, _ := filled(t, func(e *env) mesh.Subscription {
-		return outbox.OnReset(with(outbox.New(e.Pool)), "loyalty", func(ctx context.Context, tx pgx.Tx) error {
+		return outbox.OnReset(outbox.New(e.Pool), "loyalty", func(ctx context.Context, tx pgx.Tx) error {
 			// Policies do not bind the tests' own user.
 			_, err := tx.Exec(ctx, `set local role service_`+e.Pool.Config().ConnConfig.Database+`; `+statement.Load().(string)+`; reset role`)
 			return err

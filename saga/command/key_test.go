@@ -25,7 +25,7 @@ func writeAs(t *testing.T, db *meshtest.Env, tenant string, c command.Command) (
 	t.Helper()
 	ctx := mesh.WithHeader(mesh.WithHeader(t.Context(), "tenant", tenant), "unlisted", "x")
 	err := pgx.BeginFunc(ctx, db.Pool, func(tx pgx.Tx) error {
-		_, refusal = command.Write(ctx, outbox.New(db.Pool).WithContextHeaders("tenant"), tx, c)
+		_, refusal = command.Write(ctx, outbox.New(db.Pool), tx, c)
 		return nil
 	})
 	if err != nil {

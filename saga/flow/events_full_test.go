@@ -184,7 +184,7 @@ func TestSkippedEventOfAnotherTenantIsNoLooseEnd(t *testing.T) {
 	stop := w.handleWithLate(def)
 	w.awaitRows("mesh.topic_subscriber", 1)
 	stop()
-	box := outbox.New(w.Pool).WithContextHeaders("tenant")
+	box := outbox.New(w.Pool)
 	w.check(w.inTx(func(tx pgx.Tx) error {
 		return flow.New(box, def).Start(mesh.WithHeader(t.Context(), "tenant", "acme"), tx, "A", order{Item: "book"})
 	}))

@@ -37,7 +37,7 @@ func renewBesideAHangingTenant(t *testing.T, setting string) {
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 	w.check(err)
 	t.Cleanup(pool.Close)
-	box := outbox.New(pool).WithContextHeaders("tenant")
+	box := outbox.New(pool)
 
 	gateway := func(ctx context.Context) error {
 		if mesh.Header(ctx, "tenant") == "hanging" {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/outboxaccess"
@@ -53,8 +54,8 @@ func open[Tx any](box outbox.Client[Tx], tx Tx) (flowstore.Tx, error) {
 // step twice.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
-// started the same id. If the client lists "tenant", and the flow with the id has another tenant than the context, it
-// returns a [mesh.FieldError] instead, as do Cancel and Get.
+// started the same id. If the flow with the id has another tenant than the context, it returns a [mesh.FieldError]
+// instead, as do Cancel and Get.
 //
 // The flow has the context's trace id, or else the one that the transaction's events share. It keeps the context's
 // headers that the client lists, for every request and undo, and for the context of Done, Undone and Late.
@@ -107,7 +108,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 		inserted, err = replaceLost(ctx, t, def, f, opening.Now)
 	}
 	if err == nil && !inserted {
-		return whyTaken(ctx, t, def.Name, id, r.tenant(ctx))
+		return whyTaken(ctx, t, def.Name, id, travel.Tenant(ctx))
 	}
 	warnOfDistantDeadline(ctx, &result.Flow)
 	return err
@@ -128,7 +129,7 @@ func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) err
 	}
 	row, err := t.Lock(ctx, r.Definition.Name, id)
 	if err == nil {
-		err = checkTenant(&row.Flow, r.tenant(ctx))
+		err = checkTenant(&row.Flow, travel.Tenant(ctx))
 	}
 	if err != nil || row.Cause != nil && row.State != flowstate.Resolved {
 		return err
@@ -165,7 +166,7 @@ func (r Runner[S, Tx]) Update(ctx context.Context, tx Tx, id string, change func
 	}
 	row, err := t.Lock(ctx, def.Name, id)
 	if err == nil {
-		err = checkTenant(&row.Flow, r.tenant(ctx))
+		err = checkTenant(&row.Flow, travel.Tenant(ctx))
 	}
 	if err != nil {
 		return err
@@ -204,7 +205,7 @@ func (r Runner[S, Tx]) GetTx(ctx context.Context, tx Tx, id string) (Flow[S], er
 	def := r.Definition
 	row, err := flowstore.Find(ctx, t, t.Schema, def.Name, id)
 	if err == nil {
-		err = checkTenant(&row.Flow, r.tenant(ctx))
+		err = checkTenant(&row.Flow, travel.Tenant(ctx))
 	}
 	if err != nil {
 		return Flow[S]{}, err

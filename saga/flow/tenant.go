@@ -8,15 +8,9 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
-
-// tenant returns the context's tenant, if the runner's client lists that header.
-func (r Runner[S, Tx]) tenant(ctx context.Context) string {
-	return outboxaccess.Private.ContextHeaders(r.Outbox).Tenant(ctx)
-}
 
 // checkTenant refuses a flow of another tenant.
 func checkTenant(f *flowstate.Flow, callerTenant string) error {

@@ -30,7 +30,7 @@ func TestFlowKeepsTheHeadersOfItsStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	box := env.Outbox.WithContextHeaders("tenant", "baggage").WithBeforeHandler(func(ctx context.Context, tx pgx.Tx) error {
+	box := env.Outbox.WithContextHeaders("baggage").WithBeforeHandler(func(ctx context.Context, tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, `select set_config('app.tenant', $1, true)`, mesh.Header(ctx, "tenant"))
 		return err
 	})

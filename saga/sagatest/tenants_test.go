@@ -21,7 +21,7 @@ var permitPaid = mesh.Topic[int]{Type: "permit.paid", AggregateType: "permit"}
 
 func permitFlows(t *testing.T) (*outboxtest.Env, flow.Runner[int, pgx.Tx], *sagatest.Flows[int]) {
 	env := outboxtest.New(t, outboxtest.Config{})
-	runner := flow.New(env.Outbox.WithContextHeaders("tenant"), flow.Definition[int]{Name: "permit", Steps: []flow.Step[int]{
+	runner := flow.New(env.Outbox, flow.Definition[int]{Name: "permit", Steps: []flow.Step[int]{
 		flow.Await[int](permitPaid).Within(time.Hour),
 	}})
 	return env, runner, sagatest.RunFlows(t, env, runner)

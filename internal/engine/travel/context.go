@@ -6,6 +6,7 @@ import (
 	"go.opentelemetry.io/otel/baggage"
 
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/tenant"
 )
 
 // Baggage is the header of the W3C's baggage.
@@ -32,3 +33,11 @@ func Header(ctx context.Context, name string) string {
 	}
 	return lineage.Header(ctx, name)
 }
+
+// Tenant returns the context's tenant, or "".
+func Tenant(ctx context.Context) string { return lineage.Header(ctx, tenant.Header) }
+
+type stopKey struct{}
+
+// Stop returns a context from which no header travels.
+func Stop(ctx context.Context) context.Context { return context.WithValue(ctx, stopKey{}, true) }

@@ -23,7 +23,7 @@ const (
 // ownPrefixes begin the headers that steer the mesh, flows and webhooks. On another event they would do harm.
 var ownPrefixes = []string{"jetmesh-", "flow-", "webhook.", "webhook-"}
 
-// A List names the headers that travel.
+// A List names the headers that travel besides the tenant, which always does.
 type List []string
 
 // Check reports the names that cannot be listed.
@@ -56,11 +56,11 @@ func whyNot(name string, earlier List) string {
 	return ""
 }
 
-// Fill gives e the listed headers of ctx that it lacks. It does not change the caller's map.
+// Fill gives e the tenant and the listed headers of ctx, unless it has its own. It does not change the caller's map.
 //
 // In a batch, an event that names its cause gets that event's headers, and never another's. The batch's own context has none.
 func (l List) Fill(ctx context.Context, e *event.Event) {
-	if len(l) == 0 {
+	if ctx.Value(stopKey{}) != nil {
 		return
 	}
 	cause, _ := lineage.Split(e.TraceState)
@@ -72,11 +72,10 @@ func (l List) Fill(ctx context.Context, e *event.Event) {
 	if batch != nil {
 		ofCause = batch.ContextOf(cause.ID)
 	}
-	headers := make(map[string]string, len(e.Headers)+len(l))
-	maps.Copy(headers, e.Headers)
-	for _, name := range l {
+	var headers map[string]string // made at the first need, since most events get none
+	fill := func(name string) {
 		if hasOwn(e, name) {
-			continue
+			return
 		}
 		value := Header(ctx, name)
 		if value == "" && ofCause != nil {
@@ -87,14 +86,20 @@ func (l List) Fill(ctx context.Context, e *event.Event) {
 			advice.LargeBaggage.WarnOnce(ctx, e.Type).Str("type", e.Type).Int("bytes", len(value)).
 				Msg("baggage of more than 2 KiB does not travel: remove members before you write")
 		case value != "":
+			if headers == nil {
+				headers = make(map[string]string, len(e.Headers)+len(l)+1)
+				maps.Copy(headers, e.Headers)
+				e.Headers = headers
+			}
 			headers[name] = value
 		case batch != nil && ofCause == nil && batch.AnyHas(name):
 			advice.BatchHeader.WarnOnce(ctx, e.Type+" "+name).Str("type", e.Type).Str("header", name).
 				Msg("a header does not travel with the context of a whole batch: write with the Context of one event")
 		}
 	}
-	if len(headers) > len(e.Headers) {
-		e.Headers = headers
+	fill(tenant.Header)
+	for _, name := range l {
+		fill(name)
 	}
 }
 

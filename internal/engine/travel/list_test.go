@@ -30,7 +30,7 @@ func TestHeadersOfJetmeshCannotBeListed(t *testing.T) {
 	}
 }
 
-func TestEventGetsOnlyTheListedHeadersThatItLacks(t *testing.T) {
+func TestEventGetsOnlyTheTenantAndTheListedHeadersThatItLacks(t *testing.T) {
 	t.Parallel()
 	ctx := travel.Only(travel.With(t.Context(), "hidden", "1"), headers{"tenant": "acme", "region": "eu", "session": "s", "user": "ada"})
 	ctx = travel.With(ctx, "user", "")
@@ -42,7 +42,7 @@ func TestEventGetsOnlyTheListedHeadersThatItLacks(t *testing.T) {
 	} {
 		before := maps.Clone(c.own)
 		e := event.Event{Headers: c.own}
-		travel.List{"tenant", "region", "user", "hidden"}.Fill(ctx, &e)
+		travel.List{"region", "user", "hidden"}.Fill(ctx, &e)
 		if !maps.Equal(e.Headers, c.want) || !maps.Equal(c.own, before) {
 			t.Errorf("%s: got %v, want %v; the caller's map is %v", name, e.Headers, c.want, c.own)
 		}
@@ -88,8 +88,8 @@ func TestEventInABatchGetsOnlyTheHeadersOfItsCause(t *testing.T) {
 	}
 }
 
-func TestEmptyListAllocatesNothing(t *testing.T) {
-	ctx := travel.With(t.Context(), "tenant", "acme")
+func TestContextWithoutATenantAllocatesNothing(t *testing.T) {
+	ctx := travel.With(t.Context(), "region", "eu")
 	var e event.Event
 	if n := testing.AllocsPerRun(10, func() { travel.List(nil).Fill(ctx, &e) }); n != 0 || e.Headers != nil {
 		t.Errorf("%v allocations, and the headers %v", n, e.Headers)

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/outboxaccess"
@@ -28,22 +29,21 @@ type Tx struct {
 	Write  func(context.Context, ...mesh.Event) error
 	// Traced adds the trace id that the transaction's events share to a context that has none.
 	Traced func(context.Context) context.Context
-
-	// send is Write without the context's headers, which may be those of another tenant's event or of a Cancel.
-	send func(context.Context, ...mesh.Event) error
 }
 
 // Open returns the Tx for a transaction of a client.
 func Open[T any](box outbox.Client[T], tx T) (Tx, error) {
 	conn, traced, err := outboxaccess.Private.Open(box, tx)
-	return Tx{Conn: conn, Schema: box.Schema(), Write: writer(box, tx), Traced: traced, send: writer(outboxaccess.Plain(box), tx)}, err
-}
-
-func writer[T any](box outbox.Client[T], tx T) func(context.Context, ...mesh.Event) error {
-	return func(ctx context.Context, events ...mesh.Event) error {
+	write := func(ctx context.Context, events ...mesh.Event) error {
 		_, err := box.Write(ctx, tx, events...)
 		return err
 	}
+	return Tx{Conn: conn, Schema: box.Schema(), Write: write, Traced: traced}, err
+}
+
+// send is Write without the context's headers, which may be those of another tenant's event or of a Cancel.
+func (tx Tx) send(ctx context.Context, events ...mesh.Event) error {
+	return tx.Write(travel.Stop(ctx), events...)
 }
 
 // A Row is a flow as it was read.

@@ -40,10 +40,6 @@ func visits(consumer string) mesh.Route[visit] {
 	return mesh.Route[visit]{Consumer: "visits-" + consumer, Type: "account.visited", AggregateType: "account"}
 }
 
-func tenantClient(db outbox.Beginner) outbox.Client[pgx.Tx] {
-	return outbox.New(db).WithContextHeaders("tenant")
-}
-
 // asTenant returns the context of a customer's request. The tenant "-" is none.
 func asTenant(ctx context.Context, mark, tenant string) (context.Context, visit) {
 	v := visit{Mark: mark, Tenant: strings.Trim(tenant, "-")}
@@ -66,7 +62,7 @@ func writeVisits(w *world, l line) bool {
 			if d := duration(l.arg("after")); d > 0 {
 				e.NotBefore = time.Now().Add(d)
 			}
-			if _, err := tenantClient(nil).Write(ctx, tx, e); err != nil {
+			if _, err := outbox.New(nil).Write(ctx, tx, e); err != nil {
 				return err
 			}
 		}
@@ -86,7 +82,7 @@ func childVisit(parent mesh.Delivery[visit]) mesh.Event {
 }
 
 func visitSubscriptions(w *world, i *instance) []mesh.Subscription {
-	box := tenantClient(i.pools[w.databases[0]])
+	box := outbox.New(i.pools[w.databases[0]])
 	guarded := box.WithBeforeHandler(func(ctx context.Context, tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, `select set_config('sim.tenant', $1, true)`, mesh.Header(ctx, "tenant"))
 		return err
@@ -175,7 +171,7 @@ func enrolment(box outbox.Client[pgx.Tx]) flow.Runner[visit, pgx.Tx] {
 // startEnrolment starts a flow. Another tenant cannot cancel it, unless it has no tenant. The undo must not get the
 // header of a cancel.
 func startEnrolment(w *world, l line) bool {
-	runner := enrolment(tenantClient(nil))
+	runner := enrolment(outbox.New(nil))
 	return w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
 		ctx, v := asTenant(ctx, l.target(), l.arg("of"))
 		v.Script = l.arg("end")

@@ -47,7 +47,7 @@ var Private = sibling.Outbox.(interface {
 	Plain(client any) any
 })
 
-// Plain returns the client without its context headers and its functions before handlers. An invalid client stays so.
+// Plain returns the client without its functions before handlers. An invalid client stays so.
 func Plain[Tx any](client outbox.Client[Tx]) outbox.Client[Tx] {
 	return Private.Plain(client).(outbox.Client[Tx])
 }

@@ -22,8 +22,6 @@ type Model struct {
 	Database Database // of Transact
 	// Transact runs fn in a transaction of the read model's database. empty calls the user's function in it.
 	Transact func(ctx context.Context, fn func(tx anydriver.Conn, empty func() error) error) error
-	// PerTenant says that the handlers may rely on row-level security.
-	PerTenant bool
 
 	handlers sync.Map // the handlers' Databases, by their Identity
 

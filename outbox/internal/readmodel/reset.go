@@ -167,9 +167,6 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 // emptyAllRows calls empty so that a statement fails if row-level security would hide rows from it. Those rows would
 // stay, and count twice.
 func (m *Model) emptyAllRows(ctx context.Context, tx anydriver.Conn, empty func() error) error {
-	if !m.PerTenant {
-		return empty()
-	}
 	if _, err := tx.Exec(ctx, `set local row_security = off`); err != nil {
 		return err
 	}
