@@ -195,6 +195,10 @@ func (l *Limiter) Run(ctx context.Context) {
 		got, err := l.reserve(ctx, me, unused)
 		if err == nil {
 			l.start(got)
+		} else {
+			l.mu.Lock()
+			l.unused = cmp.Or(l.unused, unused) // the refund is still due
+			l.mu.Unlock()
 		}
 		switch {
 		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:

@@ -72,3 +72,18 @@ func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
 		}
 	}
 }
+
+func TestRefundOfALateStartResumesTheRate(t *testing.T) {
+	t.Parallel()
+	l := New(Config{Limit: meshtype.Limit{Rate: 1, Per: time.Hour}})
+	p, start := &Permit{granted: make(chan struct{})}, time.Now()
+	l.waiting = []*Permit{p, {}}
+	l.grantLocked(start)
+	l.SuspendRate(p)
+	l.Use(p)
+	l.Refund(p)
+	l.Release(p)
+	if me, unused := l.demand(); me.Waiting != 1 || !unused.Equal(start) {
+		t.Errorf("asks for %d starts and gives back %v, want 1 and %v", me.Waiting, unused, start)
+	}
+}

@@ -21,9 +21,10 @@ const secondOfferAfter = 500 * time.Millisecond
 type Permit struct {
 	since   time.Time // when the delivery's message arrived
 	granted chan struct{}
-	start   time.Time // the reserved start time of the handler, by the server's clock
-	used    bool      // the permit's handler has started
-	late    bool      // the handler missed its start time; see [Limiter.SuspendRate]
+	start   time.Time   // the reserved start time of the handler, by the server's clock
+	used    bool        // the permit's handler has started
+	late    bool        // the handler missed its start time; see [Limiter.SuspendRate]
+	resume  *time.Timer // resumes the rate after a late start
 }
 
 // permits hands out the concurrency slots and start times that a [Limiter] has reserved to this process's deliveries. For
@@ -162,7 +163,7 @@ func (l *Limiter) Use(p *Permit) {
 	if !p.late {
 		return
 	}
-	time.AfterFunc(startInterval(l.cfg.Limit), func() {
+	p.resume = time.AfterFunc(startInterval(l.cfg.Limit), func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.late--
@@ -170,12 +171,13 @@ func (l *Limiter) Use(p *Permit) {
 	})
 }
 
-// Refund undoes [Limiter.Use] for a handler that was not called after all. The pause after a late start stays.
+// Refund undoes [Limiter.Use] for a handler that was not called after all.
 func (l *Limiter) Refund(p *Permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.used = false
-	p.late = false
+	p.late = p.resume != nil && p.resume.Stop() // then Release resumes the rate
+	p.resume = nil
 }
 
 // demand returns this process's entry for the shared state, and the unused start time to refund. It first gives up the
