@@ -65,11 +65,17 @@ func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) ([]mes
 func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r meshtype.Role) ([]meshtype.StreamState, error) {
 	created := map[string]bool{} // the streams that this call created, kept across retries
 	var states []meshtype.StreamState
-	err := m.bus.AwaitCluster(ctx, func() (err error) {
-		states, err = m.applyTopology(ctx, t, r, created)
-		return err
-	})
-	return states, m.compareLimitsAfter(ctx, err)
+	for {
+		before := len(created)
+		err := m.bus.AwaitCluster(ctx, func() (err error) {
+			states, err = m.applyTopology(ctx, t, r, created)
+			return err
+		})
+		// While a server is down, each new stream may need an election of several seconds. So progress earns more time.
+		if !bus.Unreachable(err) || len(created) == before || ctx.Err() != nil {
+			return states, m.compareLimitsAfter(ctx, err)
+		}
+	}
 }
 
 func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r meshtype.Role, created map[string]bool) ([]meshtype.StreamState, error) {
@@ -125,7 +131,9 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 	}
 	if errors.Is(err, jetstream.ErrStreamNotFound) && mayCreate() {
 		s, err = m.createStream(ctx, t, want, full)
-		created[want.Name] = err == nil
+		if err == nil || errors.Is(err, context.DeadlineExceeded) { // without an answer, it appears once it has a leader
+			created[want.Name] = true
+		}
 		if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 			s, err = m.bus.JS.Stream(ctx, want.Name)
 		}
