@@ -5,7 +5,6 @@ import (
 	"errors"
 	"mime"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/google/uuid"
 
@@ -189,12 +188,8 @@ func checkHeaders(headers map[string]string) error {
 			errs = append(errs, fieldErrorf(field, "is a header of the mesh itself"))
 		case seen[lower]:
 			errs = append(errs, fieldErrorf(field, "stands twice, in different case"))
-		case !utf8.ValidString(value):
-			errs = append(errs, fieldErrorf(field, "is not valid UTF-8"))
-		case bounds.HasControl(value):
-			errs = append(errs, fieldErrorf(field, "holds a control character"))
-		case strings.TrimSpace(value) != value:
-			errs = append(errs, fieldErrorf(field, "begins or ends with white space, which headers do not keep"))
+		case bounds.BadHeaderValue(value) != "":
+			errs = append(errs, fieldError(field, bounds.BadHeaderValue(value)))
 		}
 		seen[lower] = true
 	}

@@ -2,9 +2,9 @@ package endpoints
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -13,12 +13,13 @@ import (
 // TenantHeader is the event header "tenant", which names the customer that the event belongs to.
 const TenantHeader = tenant.Header
 
-var tenantName = regexp.MustCompile(`^[A-Za-z0-9_.:@-]{1,128}$`)
-
-// CheckTenant returns a [mesh.FieldError] if name is not a valid tenant name.
+// CheckTenant returns a [mesh.FieldError] if no event can name this tenant.
 func CheckTenant(name string) error {
-	if !tenantName.MatchString(name) {
-		return &mesh.FieldError{Field: "tenant", Reason: "must be 1 to 128 of A-Z a-z 0-9 _ . : @ -"}
+	if name == "" {
+		return &mesh.FieldError{Field: "tenant", Reason: "is empty"}
+	}
+	if reason := bounds.BadHeaderValue(name); reason != "" {
+		return &mesh.FieldError{Field: "tenant", Reason: reason}
 	}
 	return nil
 }

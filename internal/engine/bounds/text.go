@@ -45,6 +45,19 @@ func BadText(s string, limit int) string {
 	return ""
 }
 
+// BadHeaderValue returns why s cannot be the value of a header, or "".
+func BadHeaderValue(s string) string {
+	switch {
+	case !utf8.ValidString(s):
+		return "is not valid UTF-8"
+	case HasControl(s):
+		return "holds a control character"
+	case strings.TrimSpace(s) != s:
+		return "begins or ends with white space, which headers do not keep"
+	}
+	return ""
+}
+
 // ValidName reports whether s is 1 to limit of A-Z a-z 0-9 _ -.
 func ValidName(s string, limit int) bool {
 	return len(s) >= 1 && len(s) <= limit && Only(s, func(c byte) bool { return Alphanumeric(c) || c == '_' || c == '-' })
