@@ -17,6 +17,10 @@ type Eraser struct {
 	Mesh   *mesh.Mesh    // connected as the NATS user admin
 	Schema outbox.Schema // default "mesh"
 
+	// Tenant spares the data of all other tenants. Data without a tenant is erased either way. If several tenants have the
+	// aggregate, an erasure without Tenant returns [ErrSeveralTenants].
+	Tenant string
+
 	By, Reason string // who erases and why, for the audit log
 	// SkipUnfinished skips the events and commands that are not handled yet. Otherwise they cause [ErrUnfinished],
 	// as they always do in a copied database that shares them with its original.
@@ -27,6 +31,10 @@ type Eraser struct {
 // ErrUnfinished means that an erasure was refused because handlers still need some of the aggregate's events or
 // commands. Nothing was changed.
 var ErrUnfinished = erase.ErrUnfinished
+
+// ErrSeveralTenants means that an erasure was refused because it names no tenant, and several have the aggregate.
+// Nothing was changed.
+var ErrSeveralTenants = erase.ErrSeveralTenants
 
 // An Erasure reports what [Eraser.Erase] found.
 type Erasure struct {
@@ -40,7 +48,8 @@ type Erasure struct {
 	// erasure. The events of a retired outbox are erased with this one's.
 	OtherOutboxes []string `json:"otherOutboxes"`
 	NotReached    []string `json:"notReached"` // data that jetmesh cannot erase, described for an operator
-	// Warnings says if nothing is known of the aggregate, as when its type is misspelt, or if several tenants have it.
+	// Warnings says if nothing is known of the aggregate, as when its type is misspelt, or if it is unclear whose
+	// data the erasure covers.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

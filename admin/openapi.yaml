@@ -2958,7 +2958,7 @@ components:
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
   parameters:
     InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, countEvents, listServices, listSubscriptions, getSubscription, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getFlow, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
-    Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
+    Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1}}
     MapFocus: {name: focus, in: query, description: 'the exact name of a service, event type, subscription or consumer', schema: {type: string, minLength: 1, maxLength: 200}}
     MapSearch: {name: search, in: query, description: 'a part of such a name, in any letter case', schema: {type: string, minLength: 1, maxLength: 200}}
     WithoutFlows: {name: withoutFlows, in: query, description: 'leave out the deadlines of flows, and the events that they keep', schema: {type: boolean}}
@@ -2985,7 +2985,7 @@ components:
     Status: {name: status, in: query, schema: {$ref: '#/components/schemas/EventStatus'}}
     Statuses: {name: status, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 5, items: {$ref: '#/components/schemas/EventStatus'}}}
     EventStates: {name: state, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 7, items: {$ref: '#/components/schemas/EventState'}}}
-    EventTenant: {name: tenant, in: query, description: 'the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages', schema: {type: string, minLength: 1, maxLength: 256}}
+    EventTenant: {name: tenant, in: query, description: 'the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages', schema: {type: string, minLength: 1}}
     Consumers: {name: consumer, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 64}}}
     EventTypes: {name: eventType, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 128}}}
     AggregateTypes: {name: aggregateType, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}}
@@ -3511,7 +3511,7 @@ components:
       properties:
         status: {x-go-type: Values, type: [string, array], description: 'one or several; to be replayed: failed or skipped (default: failed); else failed, pending or dispatching (default: failed)', pattern: '^(failed|skipped|pending|dispatching)$', minItems: 1, maxItems: 4, items: {type: string, enum: [failed, skipped, pending, dispatching]}}
         state: {x-go-type: Values, type: [string, array], description: 'one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted', pattern: '^(scheduled|waiting|running|retrying|exhausted|skipped|handled)$', minItems: 1, maxItems: 7, items: {type: string, pattern: '^(scheduled|waiting|running|retrying|exhausted|skipped|handled)$'}}
-        tenant: {type: string, minLength: 1, maxLength: 256, description: 'the exact value of the header tenant; needs the permission to view events'}
+        tenant: {type: string, minLength: 1, description: 'the exact value of the header tenant; needs the permission to view events'}
         consumer: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 64, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 64}}
         eventType: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 128, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 128}}
         aggregateType: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 256, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}
@@ -4838,6 +4838,7 @@ components:
       properties:
         aggregateType: {type: string, minLength: 1, maxLength: 1024}
         aggregateId: {type: string, minLength: 1, maxLength: 1024}
+        tenant: {type: string, minLength: 1, description: 'spare the data of all other tenants; required if several tenants have the aggregate'}
         skipUnfinished: {type: boolean, description: 'skip events and commands that are not handled yet; otherwise they stop the erasure of their outbox'}
         dryRun: {type: boolean, description: only report what would be erased}
         reason: {type: string, maxLength: 1024}
@@ -4848,6 +4849,7 @@ components:
       properties:
         aggregateType: {type: string}
         aggregateId: {type: string}
+        tenant: {type: string}
         skipUnfinished: {type: boolean}
         dryRun: {type: boolean}
         places: {type: array, items: {$ref: '#/components/schemas/ErasedPlace'}}
@@ -4855,7 +4857,7 @@ components:
         waitingFor: {type: array, description: 'the first 1,000 consumers, webhook endpoints, flows and others that had not finished them', items: {type: string}}
         otherOutboxes: {type: array, description: ids of other outboxes with events of the aggregate in NATS, items: {type: string}}
         notReached: {type: array, description: data that jetmesh cannot erase, items: {type: string}}
-        warnings: {type: array, description: 'present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if several tenants have it', items: {type: string}}
+        warnings: {type: array, description: 'present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if it is unclear whose data the erasure covers', items: {type: string}}
     ErasedPlace:
       type: object
       required: [name, count]
@@ -5053,7 +5055,7 @@ components:
         ratePerSecond: {type: integer, minimum: 1, maximum: 1000000, description: 'of each process (default: no bound)'}
         maxRetries: {type: integer, minimum: 1, maximum: 1000, description: 'attempts, the first one included: 3 means three attempts; default: 300'}
         disableAfterSeconds: {type: integer, minimum: -1, maximum: 31536000, description: 'of nothing but failures, at least 60; -1: never (default: 432000)'}
-        tenant: {type: string, minLength: 1, maxLength: 128, description: 'it gets only events whose header tenant has this value; cannot be changed'}
+        tenant: {type: string, minLength: 1, description: 'it gets only events whose header tenant has this value; cannot be changed'}
         ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed'}
         match: {type: object, maxProperties: 10, description: 'headers that an event must have. An update without it keeps it; {} removes it', additionalProperties: {type: string, maxLength: 256}, x-go-type-skip-optional-pointer: false}
         batchSize: {type: integer, minimum: 1, maximum: 100, description: 'above 1 the body is a JSON array of up to so many events. An update without it keeps it'}

@@ -1942,6 +1942,9 @@ type EraseAction struct {
 
 	// SkipUnfinished skip events and commands that are not handled yet; otherwise they stop the erasure of their outbox
 	SkipUnfinished bool `json:"skipUnfinished,omitempty,omitzero"`
+
+	// Tenant spare the data of all other tenants; required if several tenants have the aggregate
+	Tenant string `json:"tenant,omitempty,omitzero"`
 }
 
 // ErasedPlace defines model for ErasedPlace.
@@ -1969,6 +1972,7 @@ type Erasure struct {
 	OtherOutboxes  []string      `json:"otherOutboxes,omitempty,omitzero"`
 	Places         []ErasedPlace `json:"places,omitempty,omitzero"`
 	SkipUnfinished bool          `json:"skipUnfinished,omitempty,omitzero"`
+	Tenant         string        `json:"tenant,omitempty,omitzero"`
 
 	// Unfinished ids of the first 1,000 events and commands that were not handled yet
 	Unfinished []string `json:"unfinished,omitempty,omitzero"`
@@ -1976,7 +1980,7 @@ type Erasure struct {
 	// WaitingFor the first 1,000 consumers, webhook endpoints, flows and others that had not finished them
 	WaitingFor []string `json:"waitingFor,omitempty,omitzero"`
 
-	// Warnings present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if several tenants have it
+	// Warnings present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if it is unclear whose data the erasure covers
 	Warnings []string `json:"warnings,omitempty,omitzero"`
 }
 

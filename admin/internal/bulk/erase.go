@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -15,7 +16,8 @@ import (
 // stream.
 func (s *Handlers) EraseAggregate(ctx context.Context, r handler.In[handler.None, client.EraseAction]) (handler.Out, error) {
 	b := r.Body
-	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: b.AggregateType, AggregateID: b.AggregateId, Payload: []byte("0")}
+	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: b.AggregateType, AggregateID: b.AggregateId, Payload: []byte("0"),
+		Headers: map[string]string{tenant.Header: b.Tenant}}
 	if err := probe.Validate(); err != nil {
 		return handler.Out{}, err
 	}
@@ -30,7 +32,10 @@ func (s *Handlers) EraseAggregate(ctx context.Context, r handler.In[handler.None
 	}
 	aggregate := b.AggregateType + "/" + b.AggregateId
 	doc := jobs.Job{Kind: string(client.EraseAggregate), Reason: b.Reason, Selection: "aggregate " + aggregate,
-		Erasure: &client.Erasure{AggregateType: b.AggregateType, AggregateId: b.AggregateId, SkipUnfinished: b.SkipUnfinished, DryRun: b.DryRun}}
+		Erasure: &client.Erasure{AggregateType: b.AggregateType, AggregateId: b.AggregateId, Tenant: b.Tenant, SkipUnfinished: b.SkipUnfinished, DryRun: b.DryRun}}
+	if b.Tenant != "" {
+		doc.Selection += " of tenant " + b.Tenant
+	}
 	if b.DryRun {
 		doc.Selection += " (dry run)"
 	}

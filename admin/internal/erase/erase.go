@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -35,6 +36,7 @@ type Request struct {
 	Mesh   *mesh.Mesh
 	Schema outbox.Schema
 
+	Tenant         string
 	By, Reason     string
 	SkipUnfinished bool
 	DryRun         bool
@@ -86,7 +88,9 @@ type erasure struct {
 	endpoints map[string]*endpoints.Endpoint // by subscription
 	// These maps are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and
 	// executors that may have kept their data, and waitingFor whatever keeps them unfinished.
-	ids, unfinished, waitingFor, otherOutboxes, recipients, tenants map[string]bool
+	ids, unfinished, waitingFor, otherOutboxes, recipients map[string]bool
+	// tenants have the aggregate, and "" stands for none. ofOtherTenants has the ids that the erasure spares for them.
+	tenants, ofOtherTenants map[string]bool
 	// The ids of the aggregate's events in NATS, from spared sources and from the others.
 	sparedIDs, sentIDs map[string]bool
 
@@ -112,13 +116,14 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	if e.DB == nil || e.Mesh == nil {
 		return report, errors.New("admin: an Eraser needs DB and Mesh")
 	}
-	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: aggregateType, AggregateID: aggregateID, Payload: []byte("0")}
+	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: aggregateType, AggregateID: aggregateID, Payload: []byte("0"),
+		Headers: map[string]string{tenant.Header: e.Tenant}}
 	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
 		return report, err
 	}
 	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID, cutoff: cutoff, storedLater: map[string]bool{},
 		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{},
-		waitingFor: map[string]bool{}, sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
+		ofOtherTenants: map[string]bool{}, waitingFor: map[string]bool{}, sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
@@ -154,9 +159,9 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	report.WaitingFor = slices.Sorted(maps.Keys(x.waitingFor))
 	report.OtherOutboxes = sorted(x.otherOutboxes)
 	report.NotReached = append(sorted(x.recipients), unerasableData...)
-	report.Warnings, err = x.warnIfUnknown(ctx)
+	report.Warnings, err = x.checkTenants()
 	if err == nil && report.Warnings == nil {
-		report.Warnings, err = x.warnOfTenants(ctx)
+		report.Warnings, err = x.warnIfUnknown(ctx)
 	}
 	if err != nil {
 		return Report{}, err
@@ -175,6 +180,9 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	log, entry := audit.NewLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun,
 		Outbox: outboxname.Lookup(ctx, e.Mesh.JetStream(), e.Mesh.Names, map[string]string{x.outbox.Current(): own.Name})[x.outbox.Current()]}
+	if e.Tenant != "" {
+		entry.Target += " of tenant " + e.Tenant
+	}
 	if err := log.Write(ctx, entry); err != nil {
 		return Report{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
@@ -352,7 +360,7 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !row.Purged() {
+		if !row.Purged() && !tenant.Differ(tenant.Of(row.Headers), x.Tenant) {
 			x.addUnfinished(id, "consumer "+row.Consumer)
 		}
 	}
@@ -362,16 +370,19 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 // findRows returns a step for each row of query that is unfinished or has content. query continues a select list with
 // the consumer and these two booleans.
 func (x *erasure) findRows(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
-	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, `+query), x.aggregateType, x.aggregateID)
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, `+tenantOfRow+`, not `+hasContent+`, `+query), x.aggregateType, x.aggregateID)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var id, consumer string
-		var unfinished, content bool
-		if err := rows.Scan(&id, &consumer, &unfinished, &content); err != nil {
+		var id, owner, consumer string
+		var erased, unfinished, content bool
+		if err := rows.Scan(&id, &owner, &erased, &consumer, &unfinished, &content); err != nil {
 			return nil, err
+		}
+		if x.isOfOtherTenant(id, owner, erased) {
+			continue
 		}
 		x.addEvent(id, consumer)
 		switch {

@@ -33,7 +33,9 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 				}
 				continue
 			}
-			x.tenants[tenant.Of(f.Headers)] = true
+			if x.isOfOtherTenant(f.ID, tenant.Of(f.Headers), f.Erased) {
+				continue
+			}
 			x.addEvent(f.ID, "")
 			if !f.Erased && !f.State.Finished() {
 				x.addUnfinished(f.ID, "flow "+f.Definition)
@@ -52,14 +54,17 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 
 // keptEvents finds the aggregate's events that are kept for flows that have not started.
 func (x *erasure) keptEvents(ctx context.Context) (steps []func() error, err error) {
-	var ids []string
-	err = x.db().QueryRow(ctx, x.Schema.SQL(`select array(select distinct event_id::text from {{schema}}.flow_kept`+whereAggregate+`)`),
-		x.aggregateType, x.aggregateID).Scan(&ids)
+	var tenantByID map[string]string
+	err = x.db().QueryRow(ctx, x.Schema.SQL(`select json_object_agg(event_id, coalesce(tenant, '')) from {{schema}}.flow_kept`+whereAggregate),
+		x.aggregateType, x.aggregateID).Scan(&tenantByID)
 	if anydriver.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		x.recipients["events that are kept for flows: the database user may not read them; erase again as the schema's owner"] = true
 		return nil, nil
 	}
-	for _, id := range ids {
+	for id, owner := range tenantByID {
+		if x.isOfOtherTenant(id, owner, false) {
+			continue
+		}
 		x.addEvent(id, "")
 		steps = append(steps, func() error {
 			_, err := x.db().Exec(ctx, x.Schema.SQL(`delete from {{schema}}.flow_kept`+whereAggregate+` and event_id = $3`), x.aggregateType, x.aggregateID, id)

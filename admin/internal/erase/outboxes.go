@@ -81,9 +81,9 @@ func (x *erasure) wouldSkipForOriginal() bool {
 	return false
 }
 
-// belongsToAggregate reports whether an event belongs to the aggregate, and its source is not spared.
+// belongsToAggregate reports whether an event belongs to the aggregate, and neither its source nor its tenant is spared.
 func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID string) bool {
-	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {
+	if !x.isAggregate(aggregateType, aggregateID) || x.ofOtherTenants[id] {
 		return false
 	}
 	if x.spares(source) {
@@ -99,4 +99,8 @@ func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID stri
 // original's events, so a row does not count if NATS has the event only from a spared source.
 func (x *erasure) hasID(id string) bool {
 	return x.ids[id] && (x.sentIDs[id] || !x.sparedIDs[id])
+}
+
+func (x *erasure) isAggregate(aggregateType, aggregateID string) bool {
+	return aggregateType == x.aggregateType && aggregateID == x.aggregateID
 }

@@ -20,11 +20,11 @@ delete from {{schema}}.recurring where name = $1 and not exists (select from emp
 // recurring removes the aggregate's recurring events. One from code returns while a process declares it.
 func (x *erasure) recurring(ctx context.Context) (steps []func() error, err error) {
 	type schedule struct {
-		Name  string
-		SetAt pgtype.Timestamptz // null for one from code
+		Name, Tenant string
+		SetAt        pgtype.Timestamptz // null for one from code
 	}
 	var list []schedule
-	rows, err := x.db().Query(ctx, x.Schema.SQL(`select name, case when version is null then changed_at end from {{schema}}.recurring`+whereAggregate),
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select name, `+tenantOfRow+`, case when version is null then changed_at end from {{schema}}.recurring`+whereAggregate),
 		x.aggregateType, x.aggregateID)
 	if err == nil {
 		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[schedule])
@@ -34,6 +34,9 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 		return nil, nil
 	}
 	for _, s := range list {
+		if x.isOfOtherTenant(s.Name, s.Tenant, false) {
+			continue
+		}
 		x.addUnfinished(s.Name, "recurring event "+s.Name)
 		x.noteStored(s.Name, s.SetAt.Time)
 		steps = append(steps, func() error {

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -66,7 +67,9 @@ func (x *erasure) messages(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 			e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message may still name the aggregate
-			if !x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
+			// Other outboxes' tenants count too, or else each job of an erasure in all outboxes might see only one.
+			if !x.isAggregate(e.AggregateType, e.AggregateID) || x.isOfOtherTenant(e.ID, tenant.Of(e.Headers), false) ||
+				!x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
 			x.addEvent(e.ID, e.Consumer)
@@ -140,7 +143,11 @@ func (x *erasure) pendingNotifications(ctx context.Context) (steps []func() erro
 func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 	return x.scan(ctx, streamread.Source{Stream: kv.Stream(x.Mesh.Names.CommandsBucket()), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var c command.Command
-		if json.Unmarshal(msg.Data, &c) != nil || !x.belongsToAggregate(c.ID, "", c.AggregateType, c.AggregateID) {
+		if json.Unmarshal(msg.Data, &c) != nil || !x.isAggregate(c.AggregateType, c.AggregateID) {
+			return nil
+		}
+		empty := c.ContentType == mesh.ErasedContentType || c.Digest != ""
+		if x.isOfOtherTenant(c.ID, tenant.Of(c.Headers), empty) || !x.belongsToAggregate(c.ID, "", c.AggregateType, c.AggregateID) {
 			return nil
 		}
 		id := c.ID
@@ -150,7 +157,7 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 			x.addUnfinished(id, "executor "+c.Consumer)
 			x.noteStored(id, c.CreatedAt)
 		}
-		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
+		if empty {
 			return nil
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }
@@ -158,6 +165,11 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 }
 
 func (x *erasure) records(ctx context.Context) ([]func() error, error) {
+	if x.Tenant != "" { // a record has no headers, and may outlive its row
+		if _, err := x.messages(x.Mesh.Names.DeadStream())(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return x.scan(ctx, streamread.Source{Stream: kv.Stream(x.Mesh.Names.FailuresBucket()), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var r mesh.Record
 		if json.Unmarshal(msg.Data, &r) != nil || !x.belongsToAggregate(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
@@ -224,7 +236,9 @@ func (x *erasure) responseHasAggregate(a *idempotency.Response) bool {
 		Record record
 	}
 	wanted := record{x.aggregateType, x.aggregateID}
-	return !x.spares(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
+	isSpared := func(id []byte) bool { return x.ofOtherTenants[string(id)] }
+	return !x.spares(a.Outbox) && !slices.ContainsFunc(anyUUID.FindAll(a.Body, -1), isSpared) &&
+		json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
 }
 
 // storedResponses finds the responses that are stored for Idempotency-Keys. Only their bodies are erased, so a repeated

@@ -1,46 +1,57 @@
 package erase
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgerrcode"
-
-	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
 )
 
+// ErrSeveralTenants means that an erasure was refused because it names no tenant, and several have the aggregate.
+var ErrSeveralTenants = errors.New("admin: several tenants have this aggregate")
+
 const maxTenantsNamed = 10
 
-// warnOfTenants returns a warning if several tenants have the aggregate, since they may only share its id. It must
-// follow the search, and precede the erasure, which removes the headers.
-func (x *erasure) warnOfTenants(ctx context.Context) ([]string, error) {
-	for _, table := range []string{"outbox", "scheduled", "topic_event", "topic_scheduled", "recurring"} {
-		var found []string
-		query := `select array(select distinct coalesce(headers ->> '` + tenant.Header + `', '') from {{schema}}.` + table + whereAggregate + `)`
-		err := x.db().QueryRow(ctx, x.Schema.SQL(query), x.aggregateType, x.aggregateID).Scan(&found)
-		if err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing grant
-			return nil, fmt.Errorf("admin: search the aggregate's tenants: %w", err)
-		}
-		for _, name := range found {
-			x.tenants[name] = true
-		}
+var tenantOfRow = `coalesce(` + tenant.OfSQL("headers") + `, '')`
+
+// isOfOtherTenant notes an entry's tenant, and reports whether the erasure must spare the entry. One without a tenant is
+// not spared, since no other erasure could claim it. An erased entry has lost its tenant.
+func (x *erasure) isOfOtherTenant(id, name string, erased bool) bool {
+	if !erased {
+		x.tenants[name] = true
 	}
-	delete(x.tenants, "")
-	if len(x.tenants) < 2 {
-		return nil, nil
+	if tenant.Differ(name, x.Tenant) {
+		x.ofOtherTenants[id] = true
 	}
-	var names []string
+	return x.ofOtherTenants[id]
+}
+
+// checkTenants follows the search. It returns a warning if the data that it has found may be another tenant's.
+func (x *erasure) checkTenants() (warnings []string, err error) {
+	var others []string
 	for _, name := range slices.Sorted(maps.Keys(x.tenants)) {
-		names = append(names, strconv.Quote(name))
+		if name != "" && name != x.Tenant {
+			others = append(others, strconv.Quote(name))
+		}
 	}
-	if len(names) > maxTenantsNamed {
-		names = append(names[:maxTenantsNamed], "and more")
+	if len(others) > maxTenantsNamed {
+		others = append(others[:maxTenantsNamed], "and more")
 	}
-	return []string{fmt.Sprintf("%d tenants have %q %q, and an erasure covers them all: %s. To keep tenants apart, put the tenant into aggregate ids",
-		len(x.tenants), x.aggregateType, x.aggregateID, strings.Join(names, ", "))}, nil
+	list := strings.Join(others, ", ")
+	switch {
+	case x.Tenant == "" && len(others) > 1:
+		return nil, fmt.Errorf("%w: %s. Name the one to erase with --tenant", ErrSeveralTenants, list)
+	case x.Tenant == "" || len(others) == 0:
+		return nil, nil
+	case !x.tenants[x.Tenant]:
+		warnings = append(warnings, fmt.Sprintf("no data of %q %q has the tenant %q, but some has %s", x.aggregateType, x.aggregateID, x.Tenant, list))
+	}
+	if x.tenants[""] {
+		warnings = append(warnings, fmt.Sprintf("the erasure also covers the data of %q %q that has no tenant, although it may belong to %s", x.aggregateType, x.aggregateID, list))
+	}
+	return warnings, nil
 }

@@ -28,7 +28,7 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	}
 	e := *doc.Erasure
 	request := erase.Request{DB: w.operator.DB, Mesh: w.Bucket.Mesh, Schema: w.operator.Schema,
-		By: doc.By, Reason: doc.Reason, SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun}
+		Tenant: e.Tenant, By: doc.By, Reason: doc.Reason, SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun}
 	var report erase.Report
 	var failure error
 	tries := 0
@@ -41,8 +41,8 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 		if failure == nil {
 			report.NotReached, failure = request.AppendKeptSamples(ctx, report.NotReached)
 		}
-		unfinished := errors.Is(failure, erase.ErrUnfinished) || errors.Is(failure, erase.ErrNewerWork)
-		if failure == nil || unfinished || errors.Is(failure, outbox.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
+		refused := errors.Is(failure, erase.ErrUnfinished) || errors.Is(failure, erase.ErrNewerWork) || errors.Is(failure, erase.ErrSeveralTenants)
+		if failure == nil || refused || errors.Is(failure, outbox.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
 			return nil
 		}
 		if isPermanent(failure) {
@@ -67,7 +67,7 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	}
 	ended.Done++
 	switch {
-	case errors.Is(failure, erase.ErrUnfinished) && e.SkipUnfinished:
+	case errors.Is(failure, erase.ErrUnfinished) && e.SkipUnfinished, errors.Is(failure, erase.ErrSeveralTenants):
 		ended.refuse(target, problem.New(409, problem.CodeConflict, "nothing was erased: "+problem.Message(failure)))
 	case errors.Is(failure, erase.ErrUnfinished):
 		verb := "are"

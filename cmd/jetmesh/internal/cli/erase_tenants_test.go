@@ -5,25 +5,74 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
-func TestEraseNamesSeveralTenants(t *testing.T) {
+func TestEraseSparesOtherTenants(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)
-	in.relay()
-	must(in.Pool.Exec(t.Context(), `select mesh.publish('permit.issued', 'permit', '21', '{}', headers => '{"tenant": "acme"}'),
-		mesh.write('mail', 'permit.due', 'permit', '21', '{}', headers => '{"tenant": "bolt"}'),
-		mesh.write('mail', 'permit.due', 'permit', '21', '{}'),
-		mesh.write('mail', 'permit.due', 'permit', '22', '{}', headers => '{"tenant": "core"}')`))(t)
+	m, _, _ := in.relay()
+	ctx := t.Context()
+	commands := map[string]string{}
+	for _, tenant := range []string{"Zürich Süd", "bolt"} {
+		headers := map[string]string{"tenant": tenant}
+		e := mesh.Event{Consumer: "mail", Type: "permit.due", AggregateType: "permit", AggregateID: "21", Payload: []byte("1"), Headers: headers}
+		in.AwaitStatus(in.Write(e)[0].Row.ID, outbox.StatusDispatching)
+		e.NotBefore = time.Now().Add(time.Hour)
+		in.Write(e)
+		must(in.Pool.Exec(ctx, `select mesh.publish('permit.issued', 'permit', '21', '1', headers => $1)`, headers))(t)
+		commands[tenant] = must(command.Commands{Mesh: m}.Enqueue(ctx, command.Command{Consumer: "bank", Type: "refund", AggregateType: "permit",
+			AggregateID: "21", IdempotencyKey: "refund:" + tenant[:1], Payload: []byte("1"), Headers: headers}))(t).Command.ID
+	}
+	in.Write(mesh.Event{Consumer: "mail", Type: "permit.due", AggregateType: "permit", AggregateID: "21", Payload: []byte("1"), NotBefore: time.Now().Add(time.Hour)})
+	requireRows := func(want string) {
+		t.Helper()
+		var got string
+		err := in.Pool.QueryRow(ctx, `select string_agg(tenant, ',' order by tenant collate "C") from (
+			select coalesce(headers ->> 'tenant', '-') as tenant from mesh.outbox where payload <> '' and status <> 'skipped'
+			union all select coalesce(headers ->> 'tenant', '-') from mesh.scheduled
+			union all select headers ->> 'tenant' from mesh.topic_event where payload <> '') e`).Scan(&got)
+		if err != nil || got != want {
+			t.Fatalf("got rows of %q and %v, want %q", got, err, want)
+		}
+	}
 
-	const warning = `2 tenants have "permit" "21", and an erasure covers them all: "acme", "bolt".`
-	in.expect(exitOK, warning, "erase", "permit", "21", "--dry-run")
-	in.expect(exitUsage, warning, "erase", "permit", "21") // before the question, which gets no answer
-	in.expect(exitOK, warning, "erase", "permit", "21", "--yes", "--skip-unfinished")
-	code, out, _ := runCommand(t, "erase", "permit", "22", "--dry-run", "--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString())
+	for _, flag := range []string{"--dry-run", "--skip-unfinished", "--yes"} {
+		in.expect(operate.ExitConflict, `"Zürich Süd", "bolt". Name the one`, "erase", "permit", "21", "--skip-unfinished", flag)
+	}
+	in.expect(exitUsage, "--tenant is empty", "erase", "permit", "21", "--yes", "--tenant=")
+	in.expect(exitOK, `has the tenant "Bolt", but some has`, "erase", "permit", "21", "--dry-run", "--tenant", "Bolt")
+	requireRows("-,Zürich Süd,Zürich Süd,Zürich Süd,bolt,bolt,bolt")
+
+	in.expect(exitOK, "that has no tenant", "erase", "permit", "21", "--yes", "--skip-unfinished", "--tenant", "Zürich Süd")
+	in.expect(exitOK, "ERASED", "erase", "permit", "21", "--yes", "--tenant", "Zürich Süd") // bolt's work does not hold it up
+	requireRows("bolt,bolt,bolt")
+	for tenant, id := range commands {
+		if c, _, err := (command.Commands{Mesh: m}).Get(ctx, id); err != nil || (len(c.Payload) > 0) != (tenant == "bolt") {
+			t.Errorf("the command of %s has the payload %q (%v)", tenant, c.Payload, err)
+		}
+	}
+	stream := must(m.JetStream().Stream(ctx, m.Names.EventsStream()))(t)
+	msg := must(stream.GetLastMsgForSubject(ctx, m.Names.EventSubject("mail", "permit.due")))(t)
+	if e := must(mesh.ParseMessage(msg.Header, msg.Data))(t); e.Headers["tenant"] != "bolt" || stream.CachedInfo().State.Msgs != 1 {
+		t.Errorf("NATS has %d events, the last with %v; want only bolt's", stream.CachedInfo().State.Msgs, e.Headers)
+	}
+
+	code, out, _ := runCommand(t, "erase", "permit", "21", "--dry-run", "--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString())
 	if code != exitOK || strings.Contains(out, "Warning") {
 		t.Errorf("one tenant: exit code %d and\n%s", code, out)
 	}
+}
+
+func TestTokensAcceptEachTenantThatEventsDo(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	in.expect(exitOK, "", "token", "create", "--name", "south", "--tenant", "Zürich Süd")
+	in.expect(exitOK, "tenant:Zürich Süd", "token", "ls")
+	in.expect(exitUsage, "white space", "token", "create", "--name", "north", "--tenant", "Zürich ")
 }

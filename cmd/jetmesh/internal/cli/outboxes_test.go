@@ -75,7 +75,9 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	says("erase orders O-2 --yes --all-outboxes", 0, "nothing found", `billing: nothing was found of "orders"`, "aggregate type order")
 	says("erase orders O-2 --yes --all-outboxes -o json", 0, `"warnings"`, "aggregate type order")
 	must(billing.Pool.Exec(t.Context(), `select mesh.write('nobody', 'a', 'permit', '21', '{}', headers => jsonb_build_object('tenant', t)) from unnest('{acme,bolt}'::text[]) t`))(t)
-	says("erase permit 21 --dry-run --all-outboxes", 0, "searched", "billing: 2 tenants have")
+	says("erase permit 21 --yes --skip-unfinished --all-outboxes", 6, "billing: nothing was erased", `"acme", "bolt"`, "--tenant")
+	says("erase permit 21 --yes --skip-unfinished --all-outboxes --tenant acme", 0, "billing", "done")
+	says("erase permit 21 --dry-run --all-outboxes --tenant acme", 0, `but some has "bolt"`)
 
 	billing.Write(meshtest.Event("stray"), meshtest.Event("stray"))
 	says("events skip --subscriber stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")

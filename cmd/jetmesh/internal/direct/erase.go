@@ -28,13 +28,13 @@ func newErase(s *settings.Settings) *cobra.Command {
 keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. It cannot be undone,
-and may be repeated. It exits with 5 and erases nothing if work is unfinished, and with 6 if it has
-erased only a part.
+and may be repeated. It exits with 5 and erases nothing if work is unfinished, or if several tenants
+have the aggregate and --tenant names none. It exits with 6 if it has erased only a part.
 
 With --all-outboxes or --outbox NAME, the admin servers erase, each in a job. That needs no URLs
 but the admin server's, and a token with the permission outbox:aggregate:erase.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			action := client.EraseAction{AggregateType: args[0], AggregateId: args[1], SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun, Reason: e.Reason}
+			action := client.EraseAction{AggregateType: args[0], AggregateId: args[1], Tenant: e.Tenant, SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun, Reason: e.Reason}
 			switch chosen := cmd.Flags().Changed("outbox"); {
 			case chosen && (everywhere || s.Admin.Outbox == "" || s.Admin.Outbox == client.AllOutboxes):
 				return settings.NewUsageError(errors.New("give either --all-outboxes, or --outbox with one name"))
@@ -58,7 +58,7 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				e.By = shellActor()
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
-				case errors.Is(err, admin.ErrUnfinished) && e.SkipUnfinished:
+				case errors.Is(err, admin.ErrUnfinished) && e.SkipUnfinished, errors.Is(err, admin.ErrSeveralTenants):
 					return operate.Conflict("nothing was erased: " + err.Error())
 				case errors.Is(err, admin.ErrUnfinished):
 					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet, waiting for %s. --dry-run lists the ids. Wait, replay exhausted ones, or skip them with --skip-unfinished",
@@ -82,7 +82,9 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only report what would be erased")
 	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "skip events and commands that are not handled yet")
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
-	settings.CommandLineOnly(cmd, "all-outboxes", "yes", "dry-run", "skip-unfinished", "reason")
+	cmd.Flags().StringVar(&e.Tenant, "tenant", "", "erase this tenant's aggregate, and spare all other tenants")
+	settings.CheckEmpty(cmd, "tenant")
+	settings.CommandLineOnly(cmd, "tenant", "all-outboxes", "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
 }
 
@@ -101,6 +103,9 @@ func confirmErasure(s *settings.Settings, cmd *cobra.Command, e admin.Eraser, ag
 		e.DryRun = true
 		report, err := e.Erase(ctx, aggregateType, aggregateID)
 		printList(cmd.ErrOrStderr(), "Warning", report.Warnings)
+		if errors.Is(err, admin.ErrSeveralTenants) {
+			return operate.Conflict("nothing was erased: " + err.Error())
+		}
 		return err
 	})
 	if err != nil {
