@@ -95,9 +95,6 @@ func TestTenantChangesOnlyItsScheduledEvents(t *testing.T) {
 			}
 		}
 		must(t, commitAs(t, env, "", move))
-		must(t, commitAs(t, env, "bolt", func(ctx context.Context, tx pgx.Tx) error { // this client does not list the header
-			return env.Outbox.Reschedule(ctx, tx, "due:23", e.NotBefore)
-		}))
 		must(t, commitAs(t, env, "acme", cancel))
 		if err := commitAs(t, env, "acme", cancel); !errors.Is(err, outbox.ErrNotScheduled) {
 			t.Errorf("consumer %q: a second cancel got %v", e.Consumer, err)

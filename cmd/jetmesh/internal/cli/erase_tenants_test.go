@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -17,12 +18,13 @@ func TestEraseSparesOtherTenants(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)
 	m, _, _ := in.relay()
+	in.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	ctx := t.Context()
 	commands := map[string]string{}
 	for _, tenant := range []string{"Zürich Süd", "bolt"} {
 		headers := map[string]string{"tenant": tenant}
 		e := mesh.Event{Consumer: "mail", Type: "permit.due", AggregateType: "permit", AggregateID: "21", Payload: []byte("1"), Headers: headers}
-		in.AwaitStatus(in.Write(e)[0].Row.ID, outbox.StatusDispatching)
+		in.AwaitStatus(in.Write(e)[0].Row.ID, outbox.StatusDispatched)
 		e.NotBefore = time.Now().Add(time.Hour)
 		in.Write(e)
 		must(in.Pool.Exec(ctx, `select mesh.publish('permit.issued', 'permit', '21', '1', headers => $1)`, headers))(t)
@@ -34,7 +36,7 @@ func TestEraseSparesOtherTenants(t *testing.T) {
 		t.Helper()
 		var got string
 		err := in.Pool.QueryRow(ctx, `select string_agg(tenant, ',' order by tenant collate "C") from (
-			select coalesce(headers ->> 'tenant', '-') as tenant from mesh.outbox where payload <> '' and status <> 'skipped'
+			select coalesce(headers ->> 'tenant', '-') as tenant from mesh.outbox where payload <> ''
 			union all select coalesce(headers ->> 'tenant', '-') from mesh.scheduled
 			union all select headers ->> 'tenant' from mesh.topic_event where payload <> '') e`).Scan(&got)
 		if err != nil || got != want {
