@@ -39,7 +39,7 @@ func writeBySaga(t *testing.T, env *meshtest.Env, e mesh.Event) (event, by strin
 		t.Fatal(err)
 	}
 	err = saga.Execute(t.Context(), x, saga.Work[*order]{
-		Name: "place-order", ID: "request-1", Aggregate: new(order),
+		Name: "place-order", ID: "request-1", Request: "ada", Aggregate: new(order),
 		Logic: func(_ context.Context, o *order) error { o.Require(reserveStock{1}); o.Raise(e); return nil },
 		Save:  func(context.Context, pgx.Tx, *order) error { return nil },
 	})

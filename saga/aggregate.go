@@ -81,12 +81,19 @@ type Work[A Aggregate] struct {
 	// runs again. At most 256 bytes. Default: Config.Name.
 	Name string
 	// ID is an idempotency key, such as the Idempotency-Key header of an HTTP request: the work runs at most once. If
-	// the service has already executed a work with this Name and ID, no callback runs, and the error is nil (the first
-	// execution committed), [ErrInProgress] or a [*RepeatedError]. A work that failed before it called any action runs
-	// again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; not with Config.InMemory.
+	// the service has already executed a work with this Name and ID for the context's tenant, no callback runs. The error
+	// is then a [*TakenError] if Request differs, or else nil (the first execution committed), [ErrInProgress] or a
+	// [*RepeatedError]. A work that failed before it called any action runs again. IDs are kept for
+	// RelayConfig.Retention. Optional; at most 256 bytes; not with Config.InMemory.
 	//
 	// In a [Unit], the ID is stored under the first Name, so add the work with the ID first.
 	ID string
+	// Request says who asks and for what, as in []any{userID, cart}. It is required with an ID, and ignored without one.
+	// Leave out what may differ between two tries of one request, such as the time. Only its digest is stored.
+	//
+	// The digest ignores the names of types, the order of fields and map keys, and empty fields. Every other field counts,
+	// even with the tag `json:"-"`, under its JSON name. An unexported field must be empty.
+	Request any
 	// Result points to a value that the caller needs afterwards. If ID is set, the value is stored as JSON after Save,
 	// and a repeated request reads it back. The repeat fails if none was stored, or if a field seems to have been renamed.
 	// In a [Unit], a repeat fills only the Result of the work with the ID. Optional.
@@ -126,10 +133,13 @@ type anyWork interface {
 	check() error
 }
 
-func (c *Work[A]) name() string     { return c.Name }
-func (c *Work[A]) request() request { return request{c.ID, c.Name, c.Result} }
-func (c *Work[A]) aggregate() any   { return c.Aggregate }
-func (c *Work[A]) hasLogic() bool   { return c.Logic != nil }
+func (c *Work[A]) name() string   { return c.Name }
+func (c *Work[A]) aggregate() any { return c.Aggregate }
+func (c *Work[A]) hasLogic() bool { return c.Logic != nil }
+
+func (c *Work[A]) request() request {
+	return request{id: c.ID, name: c.Name, description: c.Request, result: c.Result}
+}
 
 func (c *Work[A]) logic(ctx context.Context) error {
 	if c.Logic == nil {

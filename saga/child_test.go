@@ -85,6 +85,7 @@ func (s *childSpec) main() error {
 	o := &order{ID: s.ID, Modes: s.Modes, Fail: s.Fail}
 	work := o.command()
 	work.ID = o.ID
+	work.Request = "ada"
 	work.Result = &o.answers
 	fmt.Printf("told=%s ", told(saga.Execute(ctx, x, work)))
 	fmt.Printf("points=%d\n", points.Load())

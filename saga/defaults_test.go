@@ -109,36 +109,6 @@ func TestUndosAreRetriedThroughANight(t *testing.T) {
 	}
 }
 
-func TestDefaultsGiveEachTenantItsWorkIDs(t *testing.T) {
-	t.Parallel()
-	w := &world{t: t, pool: pgtest.Pool(t, meshtest.Migrate)}
-	for name, c := range map[string]struct {
-		cfg   saga.Config
-		sagas int64
-	}{
-		"tenant":    {saga.Config{Defaults: mesh.Defaults{Tenant: "tenant"}}, 2},
-		"no tenant": {saga.Config{}, 1},
-		"own list":  {saga.Config{Defaults: mesh.Defaults{Tenant: "tenant"}, ContextHeaders: []string{"user"}}, 1},
-	} {
-		w.exec(`truncate mesh.saga, mesh.saga_step`)
-		c.cfg.Pool = w.pool
-		x := quietExecutor(t, c.cfg)
-		for _, tenant := range []string{"acme", "globex"} {
-			err := saga.Execute(mesh.WithHeader(t.Context(), "tenant", tenant), x, saga.Work[*till]{
-				Name: "open", ID: "1", Aggregate: new(till),
-				Logic: func(context.Context, *till) error { return nil },
-				Save:  func(context.Context, pgx.Tx, *till) error { return nil },
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := query[int64](w, `select count(*) from mesh.saga`); got != c.sagas {
-			t.Errorf("%s: got %d sagas, want %d", name, got, c.sagas)
-		}
-	}
-}
-
 func TestDefaultsNameTheTimeoutOfAHangingAction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -33,7 +33,7 @@ func oweUndo[R any](s *shop, id string, requests ...R) {
 	for _, request := range requests {
 		o.Require(request)
 	}
-	work := saga.Work[*order]{ID: id, Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return errSave }}
+	work := saga.Work[*order]{ID: id, Request: "ada", Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return errSave }}
 	if err := saga.Execute(s.t.Context(), s.executor(only(act)), work); !errors.As(err, new(*saga.CompensationError)) {
 		s.t.Fatalf("got %v, want a failed undo", err)
 	}

@@ -39,7 +39,7 @@ func Example() {
 
 	o := new(Order)
 	o.Require(Charge{Cents: 1290})
-	err := saga.Execute(ctx, x, saga.Work[*Order]{ID: "O-1", Aggregate: o, Result: &o.Receipt,
+	err := saga.Execute(ctx, x, saga.Work[*Order]{ID: "O-1", Request: "ada buys tea", Aggregate: o, Result: &o.Receipt,
 		Save: func(ctx context.Context, tx pgx.Tx, o *Order) error { // if this fails, the card is refunded
 			_, err := tx.Exec(ctx, `insert into sales values ('O-1', $1)`, o.Receipt)
 			return err

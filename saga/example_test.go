@@ -89,7 +89,7 @@ func ExampleExecute() {
 	soldOut := errors.New("sold out")
 	p := NewPurchase("P-1", 1290)
 	p.Require(Charge{Cents: p.Total})
-	err = saga.Execute(ctx, x, saga.Work[*Purchase]{ID: p.ID, Aggregate: p,
+	err = saga.Execute(ctx, x, saga.Work[*Purchase]{ID: p.ID, Request: []any{"ada", p.Total}, Aggregate: p,
 		Save: func(context.Context, pgx.Tx, *Purchase) error { return soldOut }})
 	fmt.Println(errors.Is(err, soldOut))
 	// Output:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -52,7 +54,8 @@ type Transactor interface {
 
 // Config configures an [Executor].
 type Config struct {
-	// Defaults is the value that the service has. Its Tenant is the default of ContextHeaders.
+	// Defaults is the value that the service has. If its Tenant names another header than "tenant", that
+	// header travels too, and separates Work.IDs.
 	Defaults mesh.Defaults
 	// Pool connects to the service's Postgres, where each step is logged before its call. Commits through it wake the
 	// outbox relay immediately. Required, unless an executor with a Transactor is InMemory.
@@ -62,10 +65,8 @@ type Config struct {
 	Transactor Transactor
 	// Schema is the outbox's schema. Default "mesh".
 	Schema outbox.Schema
-	// ContextHeaders lists the headers that a saga's events get from its context; see [outbox.Client.WithContextHeaders].
-	// A durable saga stores them, and a relay gives them to Lookup and Compensate.
-	// With "tenant", each tenant has its own Work.IDs, which a process that does not list it cannot see. An ID that was
-	// used without a tenant counts for all.
+	// ContextHeaders lists the headers that a saga's events get from its context, besides the tenant; see
+	// [outbox.Client.WithContextHeaders]. A durable saga stores them, and a relay gives them to Lookup and Compensate.
 	ContextHeaders []string
 	// Service distinguishes the services that share a schema: at most 64 characters of A-Z a-z 0-9 _ . -. Steps are
 	// stored with the code "Service/Code", and each service has its own Work.IDs. After a rename, the relay no longer
@@ -127,8 +128,8 @@ type Executor struct {
 func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
-	if cfg.Defaults.Tenant != "" && len(cfg.ContextHeaders) == 0 {
-		cfg.ContextHeaders = []string{cfg.Defaults.Tenant}
+	if header := cfg.Defaults.Tenant; header != "" && header != tenant.Header && !slices.Contains(cfg.ContextHeaders, header) {
+		cfg.ContextHeaders = append(slices.Clip(cfg.ContextHeaders), header)
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, defaultName)

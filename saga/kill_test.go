@@ -40,6 +40,7 @@ func TestSagaSurvivesAKillAtEachPoint(t *testing.T) {
 				first := w.check(o, toldNothing)
 				again := o.command()
 				again.ID = o.ID
+				again.Request = "ada"
 				err := saga.Execute(t.Context(), w.executor(), again)
 				if first.id != "" && (o.saga != "" || first.committed != (err == nil)) {
 					t.Errorf("killed at point %d, %s: the repeated request began saga %q, and was told %v", at, first.outcome, o.saga, err)

@@ -18,10 +18,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
-	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -49,7 +47,7 @@ func TestRepeatKeepsNothingOfTheStartingResult(t *testing.T) {
 	execute := func() (b bill) {
 		linked := &fee{1}
 		b = bill{fee{1}, 30, time.Now(), map[string]bool{"dog": true, "sauna": true}, []fee{{1}}, &fee{1}, "text", &fee{1}, linked, 1, 1}
-		err := saga.Execute(t.Context(), x, saga.Work[*order]{ID: "a", Aggregate: new(order), Result: &b, Save: func(context.Context, pgx.Tx, *order) error {
+		err := saga.Execute(t.Context(), x, saga.Work[*order]{ID: "a", Request: "ada", Aggregate: new(order), Result: &b, Save: func(context.Context, pgx.Tx, *order) error {
 			*linked = fee{}
 			b = bill{Extras: map[string]bool{"dog": true}, Lines: []fee{{}}, Typed: &fee{}, Linked: linked, Ignored: 1, hidden: 1}
 			return nil
@@ -61,28 +59,6 @@ func TestRepeatKeepsNothingOfTheStartingResult(t *testing.T) {
 	}
 	if first, repeat := execute(), execute(); !reflect.DeepEqual(first, repeat) {
 		t.Errorf("the repeat got %+v, want %+v", repeat, first)
-	}
-}
-
-func TestIDWithAnUnlistedTenantIsWarnedOf(t *testing.T) {
-	t.Parallel()
-	s := newShop(t)
-	for _, c := range []struct {
-		id, tenant string
-		listed     []string
-		warns      bool
-	}{{"a", "acme", nil, true}, {"a", "acme", []string{"tenant"}, false}, {"a", "", nil, false}, {"", "acme", nil, false}} {
-		var log logtest.Log
-		x := s.executor(func(cfg *saga.Config) {
-			cfg.Logger = zerolog.New(&log)
-			cfg.ContextHeaders = c.listed
-		})
-		w := s.request(c.id, "")
-		w.Name = rand.Text() // a process warns once for each name
-		err := saga.Execute(mesh.WithHeader(t.Context(), "tenant", c.tenant), x, w)
-		if err != nil || log.Has(`"warn"`, "ContextHeaders", w.Name) != c.warns {
-			t.Errorf("%+v: got %v and the log %s", c, err, log.String())
-		}
 	}
 }
 

@@ -35,7 +35,7 @@ func refunding(refund func() error) saga.Actions {
 // payInVain runs a saga that ends in a conflict, and whose undo fails.
 func payInVain(ctx context.Context, x *saga.Executor) error {
 	return saga.Execute(ctx, x, saga.Work[*till]{
-		Name: "pay", ID: "1", Aggregate: new(till),
+		Name: "pay", ID: "1", Request: "ada", Aggregate: new(till),
 		Logic: func(_ context.Context, a *till) error { a.Require(payment{900}); return nil },
 		Save:  func(context.Context, pgx.Tx, *till) error { return saga.ErrConflict },
 	})

@@ -47,9 +47,8 @@ func (r *Relay) runNextPass(ctx context.Context, noCopy, claimed func()) (Stats,
 
 func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats) error {
 	var stored storedFailure
-	if decode([]byte(c.undoState), &stored) == nil && len(stored.Headers) > 0 {
-		ctx = travel.Only(ctx, stored.Headers)
-	}
+	_ = decode([]byte(c.undoState), &stored) // a saga without headers may have stored nothing
+	ctx = travel.Only(ctx, stored.Headers)   // never with the tenant of the relay's caller
 	w := compensator{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, takenOver: true, exhausted: c.exhausted}
 	failures, err := w.walk(ctx, c.sagaRef)
 	if err != nil {

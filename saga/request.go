@@ -16,21 +16,39 @@ import (
 	"jetmesh/internal/tenant"
 )
 
-// A request holds a [Work]'s idempotency key (ID), its Name and its Result pointer.
+// A request holds a [Work]'s ID, Name, Request and Result.
 type request struct {
-	id     string
-	name   string
-	result any
+	id          string
+	name        string
+	description any
+	result      any
+
+	digest []byte // of description
 }
 
-// scopeOf returns the value of the column service, within which a Work.ID is unique. Each tenant has its own. No
-// service's name has a slash.
-func (x *Executor) scopeOf(ctx context.Context) string {
-	name := travel.Tenant(ctx)
-	if name == "" {
-		return x.cfg.Service
+// scopesOf returns values of the column service, within which a Work.ID is unique. The last is the context's own, and
+// those before it lack a tenant. No service's name has a slash.
+func (x *Executor) scopesOf(ctx context.Context) []string {
+	scopes := []string{x.cfg.Service}
+	for _, header := range slices.Compact([]string{tenant.Header, x.cfg.Defaults.Tenant}) {
+		if name := travel.Header(ctx, header); name != "" {
+			scopes = append(scopes, scopes[len(scopes)-1]+"/"+tenant.Digest(name))
+		}
 	}
-	return x.cfg.Service + "/" + tenant.Digest(name)
+	return scopes
+}
+
+func (r *run) ownScope() string { return r.scopes[len(r.scopes)-1] }
+
+// A TakenError is returned for a Work.ID that was used with another Work.Request. The work has changed nothing. The
+// error says nothing about the other request, which may be another customer's.
+type TakenError struct {
+	ID string // the Work.ID
+}
+
+func (e *TakenError) Error() string {
+	return fmt.Sprintf("saga: the ID %q was used for a different request: give each request its own ID, "+
+		"and keep what differs between its tries out of Work.Request", e.ID)
 }
 
 // A RepeatedError is returned for a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied]
@@ -84,8 +102,12 @@ func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 		}
 		found = q
 	}
-	if found.result == nil {
+	if found.id == "" {
 		return found, nil
+	}
+	found.digest, err = digestOf(found.description)
+	if err != nil || found.result == nil {
+		return found, err
 	}
 	v := reflect.ValueOf(found.result)
 	if v.Kind() != reflect.Pointer || v.IsNil() {
@@ -100,7 +122,6 @@ func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 // executeOnce executes the unit unless its Work.ID was seen before. If two executions race, the unique index on request
 // ids picks the winner.
 func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
-	r.warnOfUnlistedTenant(ctx)
 	r.warnOfUnnamedWork(ctx)
 	first, err := r.findRequest(ctx)
 	if err != nil {
@@ -126,37 +147,28 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	return false, err
 }
 
-// warnOfUnlistedTenant only warns, because the IDs may be unique among all tenants.
-func (r *run) warnOfUnlistedTenant(ctx context.Context) {
-	if travel.Header(ctx, tenant.Header) == "" || slices.Contains(r.x.cfg.ContextHeaders, tenant.Header) {
-		return
-	}
-	if advice.UnlistedTenant.IsNew(ctx, r.x.cfg.Service+"/"+r.name()) {
-		advice.UnlistedTenant.Warn(advice.TestLoggerOr(ctx, &r.x.cfg.Logger)).Ctx(ctx).Str("name", r.name()).
-			Msg("tenants share their Work.IDs, so one may get another's result: list tenant in saga.Config.ContextHeaders")
-	}
-}
-
 // A storedRequest is the saga of a request's first execution.
 type storedRequest struct {
 	id, outcome, cause, result string
 	codes                      []string // of its steps
+	differs                    bool     // it has another digest
 }
 
-// findRequest also finds a request without a tenant, which may be this one from before the service listed the header.
+// A request without a tenant may be this one, from before the service named tenants. So it counts unless it differs.
 //
 // A request is stored under its unit's name, where every release looks for it. The name of the work with the ID counts
 // too, since a deploy may have put another work before it.
 const findRequest = `
-select id::text, outcome, coalesce(cause, ''), coalesce(result::text, ''), array(select code from {{schema}}.saga_step where saga_id = h.id order by seq)
-from {{schema}}.saga h
-where request_id = $1 and service in ($2, $4) and name in ($3, $5) order by service = $4 desc, name = $3 desc limit 1`
+select id::text, outcome, coalesce(cause, ''), coalesce(result::text, ''), array(select code from {{schema}}.saga_step where saga_id = h.id order by seq), differs
+from {{schema}}.saga h, lateral (select coalesce(request_digest <> $6, false) as differs) d
+where request_id = $1 and service = any($2) and name in ($3, $5) and (service = $4 or not differs)
+order by length(service) desc, name = $3 desc limit 1`
 
 func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	var s storedRequest
 	ownName := cmp.Or(r.request.name, r.name())
-	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name(), r.scope, ownName).
-		Scan(&s.id, &s.outcome, &s.cause, &s.result, &s.codes)
+	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.scopes, r.name(), r.ownScope(), ownName, r.request.digest).
+		Scan(&s.id, &s.outcome, &s.cause, &s.result, &s.codes, &s.differs)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -166,9 +178,12 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	return &s, nil
 }
 
-// repeat answers a request whose ID is taken. It may be another work's: works without a name share their IDs, and so do
-// units that begin with the same work.
+// repeat answers a request whose ID is taken. Even with the same Work.Request it may be another work's, as when an order
+// is paid and then refunded: works without a name share their IDs, and so do units that begin with the same work.
 func (r *run) repeat(first *storedRequest) error {
+	if first.differs {
+		return &TakenError{ID: r.request.id}
+	}
 	if r.request.name != r.name() && r.isOtherWork(first.codes) {
 		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name, "+
 			"and add the one with the ID first to its Unit", first.id, first.codes[0])
@@ -228,14 +243,15 @@ func (s *storedRequest) fillResult(result any) error {
 
 const beginRequest = `
 with h as (
-	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result)
-	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $8::json) on conflict do nothing returning id
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result, request_digest)
+	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $8::json, $9) on conflict do nothing returning id
 )`
 
 // beginRequest replaces sagaLog.Begin for a saga with a Work.ID. It returns ErrInProgress if the ID is taken.
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
-	err := r.x.store.insertStep(ctx, "begin a saga", first, beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.scope, nullIfEmpty(h.undoState))
+	err := r.x.store.insertStep(ctx, "begin a saga", first, beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.ownScope(),
+		nullIfEmpty(h.undoState), r.request.digest)
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
 	}
@@ -243,12 +259,12 @@ func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 }
 
 const commitRequest = `
-insert into {{schema}}.saga (id, name, outcome, owner, trace_id, due_at, settled_at, request_id, service)
-values ($1::uuid, $2, 'committed', '', $3, now(), now(), $4, $5) on conflict do nothing`
+insert into {{schema}}.saga (id, name, outcome, owner, trace_id, due_at, settled_at, request_id, service, request_digest)
+values ($1::uuid, $2, 'committed', '', $3, now(), now(), $4, $5, $6) on conflict do nothing`
 
 // commitRequest records the Work.ID of a saga that called no action, by inserting its row in the business transaction.
 func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
-	tag, err := tx.Exec(ctx, r.x.store.schema.SQL(commitRequest), r.header.ID, r.header.Name, r.header.TraceID, r.request.id, r.scope)
+	tag, err := tx.Exec(ctx, r.x.store.schema.SQL(commitRequest), r.header.ID, r.header.Name, r.header.TraceID, r.request.id, r.ownScope(), r.request.digest)
 	if err != nil {
 		return fmt.Errorf("saga: store Work.ID: %w", err)
 	}

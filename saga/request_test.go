@@ -24,6 +24,7 @@ func (s *shop) request(id, fail string, modes ...string) saga.Work[*order] {
 	w := s.order(fail, modes...).command()
 	w.Name = "place-order"
 	w.ID = id
+	w.Request = "ada"
 	w.Result = &w.Aggregate.answers
 	return w
 }

@@ -26,7 +26,7 @@ func TestResultThatDoesNotSurviveJSONIsWarnedOf(t *testing.T) {
 	inKit := (&advice.Test{Log: zerolog.New(&log)}).Context(t.Context())
 	for field, result := range map[string]any{".Total.cents": &bill{"R-1", money{100}}, ".*": &map[string]any{"id": int64(1<<53 + 1)}} {
 		name := rand.Text() // a process warns once for each name
-		if err := saga.Execute(inKit, x, saga.Work[*order]{Name: name, ID: "a", Aggregate: new(order), Result: result, Save: saveNothing[*order]}); err != nil {
+		if err := saga.Execute(inKit, x, saga.Work[*order]{Name: name, ID: "a", Request: "ada", Aggregate: new(order), Result: result, Save: saveNothing[*order]}); err != nil {
 			t.Fatal(err)
 		}
 		if !log.Has(`"warn"`, "Work.Result", name, field) {

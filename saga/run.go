@@ -20,11 +20,11 @@ type run struct {
 	x           *Executor
 	works       []anyWork
 	request     request
-	scope       string // see [Executor.scopeOf]
+	scopes      []string // see [Executor.scopesOf]
 	tries       tries
 	logger      zerolog.Logger
 	header      sagaHeader
-	headers     map[string]string // those of the context that Config.ContextHeaders lists
+	headers     map[string]string // those of the context that travel
 	log         sagaLog
 	queue       []queuedRequirement
 	events      []mesh.Event

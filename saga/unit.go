@@ -55,7 +55,7 @@ func (u *Unit) Commit(ctx context.Context) error {
 		return err
 	}
 	ctx = advice.On(logging.With(ctx, &u.x.cfg.Logger), u.x.cfg.Pool)
-	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx), tries: tries}
+	r := &run{x: u.x, works: u.works, request: request, scopes: u.x.scopesOf(ctx), tries: tries}
 	if err := r.run(ctx); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func TestRetryWithoutTheDroppedChangesIsRefused(t *testing.T) {
 	cancel()
 	var failure error
 	work := func(o *order, id string) saga.Work[*order] {
-		return saga.Work[*order]{Name: "sell", ID: id, Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return failure }}
+		return saga.Work[*order]{Name: "sell", ID: id, Request: "ada", Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return failure }}
 	}
 
 	o := new(order)
@@ -133,7 +133,7 @@ func TestUnnamedWorkWithAnotherWorksIDIsRefused(t *testing.T) {
 	execute := func(name string, requirements ...any) error {
 		o := new(order)
 		o.Require(requirements...)
-		return saga.Execute(t.Context(), x, saga.Work[*order]{Name: name, ID: "O-1", Aggregate: o, Save: saveNothing[*order]})
+		return saga.Execute(t.Context(), x, saga.Work[*order]{Name: name, ID: "O-1", Request: "ada", Aggregate: o, Save: saveNothing[*order]})
 	}
 	err := errors.Join(execute("", thing{ok}), execute("", thing{ok}), execute(""), execute("", locker{1}, thing{ok}),
 		execute("sell", thing{ok}), execute("sell", locker{1}))
@@ -142,7 +142,7 @@ func TestUnnamedWorkWithAnotherWorksIDIsRefused(t *testing.T) {
 	}
 	s.expectCalls("repeats", 2, 0)
 	expectError(t, "another action", execute("", locker{1}), "Work.Name")
-	other := saga.Work[*member]{ID: "O-1", Aggregate: new(member), Save: saveNothing[*member]}
+	other := saga.Work[*member]{ID: "O-1", Request: "ada", Aggregate: new(member), Save: saveNothing[*member]}
 	expectError(t, "another aggregate", saga.Execute(t.Context(), x, other), "Work.Name")
 
 	s.act.Code = "renamed"
@@ -161,7 +161,7 @@ func TestUnitFindsItsIDUnderTheNameOfTheWorkThatHasIt(t *testing.T) {
 	work := func(name, id string, requirements ...any) saga.Work[*order] {
 		o := new(order)
 		o.Require(requirements...)
-		return saga.Work[*order]{Name: name, ID: id, Aggregate: o, Save: saveNothing[*order]}
+		return saga.Work[*order]{Name: name, ID: id, Request: "ada", Aggregate: o, Save: saveNothing[*order]}
 	}
 	afterTouch := func(w saga.Work[*order]) error {
 		u := x.Unit()

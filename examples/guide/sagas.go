@@ -50,7 +50,7 @@ func Sell(ctx context.Context, x *saga.Executor, requestID string, o Order) (rec
 	sale := new(Sale)
 	sale.Pay(o.Cents)
 	err = saga.Execute(ctx, x, saga.Work[*Sale]{
-		Name: "sell", ID: requestID, Aggregate: sale, Result: &sale.Receipt,
+		Name: "sell", ID: requestID, Request: o, Aggregate: sale, Result: &sale.Receipt,
 		Save: func(ctx context.Context, tx pgx.Tx, s *Sale) error { // if this fails, the card is refunded
 			_, err := tx.Exec(ctx, `insert into sales values ($1, $2)`, o.ID, s.Receipt)
 			return err

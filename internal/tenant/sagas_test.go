@@ -19,7 +19,7 @@ func executeSaga(c trial) outcome {
 	saves := 0
 	for _, tenant := range []string{c.first, c.second} {
 		c.must(saga.Execute(c.contextOf(tenant), c.sagas, saga.Work[*order]{
-			ID: c.id, Aggregate: new(order),
+			ID: c.id, Request: "ada", Aggregate: new(order),
 			Save: func(context.Context, pgx.Tx, *order) error {
 				saves++
 				return nil

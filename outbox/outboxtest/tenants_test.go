@@ -31,15 +31,15 @@ func commitAs(t *testing.T, env *outboxtest.Env, tenant string, fn func(context.
 func TestTenantsShareNoWorkID(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
-	x := sagatest.New(t, env, saga.Config{ContextHeaders: []string{"tenant"}}).Executor
+	x := sagatest.New(t, env, saga.Config{}).Executor
 	for _, c := range []struct{ tenant, id, run, want string }{
 		{"acme", "1", "a", "a"}, {"bolt", "1", "b", "b"}, {"acme", "1", "c", "a"}, {"bolt", "1", "d", "b"},
 		{"", "1", "e", "e"}, {"acme", "1", "f", "a"},
-		{"", "2", "g", "g"}, {"acme", "2", "h", "g"}, // as if the first ran before the service listed the header
+		{"", "2", "g", "g"}, {"acme", "2", "h", "g"}, // as if the first ran before the service named tenants
 	} {
 		var got string
 		must(t, saga.Execute(requestOf(t, c.tenant), x, saga.Work[*notebook]{
-			ID: c.id, Result: &got, Aggregate: new(notebook),
+			ID: c.id, Request: "ada", Result: &got, Aggregate: new(notebook),
 			Save: func(context.Context, pgx.Tx, *notebook) error { got = c.run; return nil },
 		}))
 		if got != c.want {

@@ -43,7 +43,7 @@ func TestKitLogsAdviceAndFailsOnlyOnRequest(t *testing.T) {
 		outboxtest.Publish(env, shipped, "1", "P-1")
 		flows.Settle()
 		err := saga.Execute(t.Context(), sagatest.New(t, env, saga.Config{Actions: saga.Actions{}}).Executor, saga.Work[*saga.AggregateRoot]{
-			Name: "sell", ID: "1", Aggregate: new(saga.AggregateRoot), Result: &card{code: "789"},
+			Name: "sell", ID: "1", Request: "ada", Aggregate: new(saga.AggregateRoot), Result: &card{code: "789"},
 			Save: func(context.Context, pgx.Tx, *saga.AggregateRoot) error { return nil },
 		})
 		if err != nil {

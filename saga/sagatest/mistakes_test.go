@@ -64,7 +64,7 @@ func TestKitShowsTheMistakesOfSagas(t *testing.T) {
 		execute := func(name, id string, a saga.Aggregate) {
 			t.Helper()
 			save := func(context.Context, pgx.Tx, saga.Aggregate) error { return nil }
-			if err := saga.Execute(t.Context(), sagas.Executor, saga.Work[saga.Aggregate]{Name: name, ID: id, Aggregate: a, Save: save}); err != nil {
+			if err := saga.Execute(t.Context(), sagas.Executor, saga.Work[saga.Aggregate]{Name: name, ID: id, Request: "ada", Aggregate: a, Save: save}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -33,10 +33,12 @@ func New(db *pgxpool.Pool, at Services, relay saga.RelayConfig) (*Shop, error) {
 	return &Shop{x}, err
 }
 
-// Place returns nil if the order is placed; otherwise its calls are undone. Placing an ID again returns the first outcome and receipt.
+// Place returns nil if the order is placed; otherwise its calls are undone. Placing it again returns the first outcome and
+// receipt. A different order with the same ID gets a [*saga.TakenError].
 func (s *Shop) Place(ctx context.Context, o *Order) error {
 	return saga.Execute(ctx, s.Executor, saga.Work[*Order]{
-		Name: "place-order", ID: o.ID, Aggregate: o, Result: &o.Receipt,
+		Name: "place-order", ID: o.ID, Request: []any{o.Card, o.Address, o.Item, o.Count, o.Cents},
+		Aggregate: o, Result: &o.Receipt,
 		Logic: func(_ context.Context, o *Order) error { return o.Place() },
 		Save:  func(ctx context.Context, tx pgx.Tx, o *Order) error { return o.save(ctx, tx) },
 	})

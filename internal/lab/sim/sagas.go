@@ -72,7 +72,7 @@ func startSaga(w *world, l line) bool {
 	answers.Store(mark, saga.ErrOutcomeUnknown)
 	order.Require(sagaStep{Mark: mark, Name: "first"}, sagaStep{Mark: mark, Name: "second", Fails: l.arg("fails") == "second"})
 	go func() {
-		err := saga.Execute(call(), hosts[0].serving.Load().(*saga.Executor), saga.Work[*sagaOrder]{ID: mark, Aggregate: order,
+		err := saga.Execute(call(), hosts[0].serving.Load().(*saga.Executor), saga.Work[*sagaOrder]{ID: mark, Request: mark, Aggregate: order,
 			Save: func(ctx context.Context, tx pgx.Tx, _ *sagaOrder) error {
 				if l.arg("fails") == "save" {
 					return errScript

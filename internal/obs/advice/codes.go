@@ -32,7 +32,6 @@ const (
 	SmallPool        Code = "small-pool"
 	TenantHeader     Code = "tenant-header"
 	TooOldToUndo     Code = "too-old-to-undo"
-	UnlistedTenant   Code = "unlisted-tenant"
 	UnnamedWork      Code = "unnamed-work"
 	ValueReceiver    Code = "value-receiver"
 	WebhooksOff      Code = "webhooks-off"

@@ -180,7 +180,8 @@ create table {{schema}}.saga (
     settled_at timestamptz,
     request_id text, -- a repeated request with this id finds the saga and its result
     service    text,
-    result     json -- Work.Result if the saga committed, else the kind of its failure
+    result     json, -- Work.Result if the saga committed, else the kind of its failure
+    request_digest bytea -- of Work.Request; a saga without one answers every request with its id
 );
 -- Committed sagas, nearly all of them, leave every index but the first and the last.
 create index saga_due on {{schema}}.saga (due_at) where outcome in ('running', 'aborting');

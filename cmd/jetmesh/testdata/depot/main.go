@@ -202,13 +202,13 @@ func (d *depot) defineSagas() (err error) {
 func (d *depot) sell(ctx context.Context, name string) error {
 	s := new(sale)
 	s.Require(item{name})
-	return saga.Execute(ctx, d.sagas, saga.Work[*sale]{Name: "sell", ID: name, Aggregate: s,
+	return saga.Execute(ctx, d.sagas, described(saga.Work[*sale]{Name: "sell", ID: name, Aggregate: s,
 		Save: func(ctx context.Context, tx pgx.Tx, _ *sale) error {
 			if name == "aborting" {
 				return errHeld
 			}
 			return record(ctx, tx, "sold", name)
-		}})
+		}}))
 }
 
 func (d *depot) execute(ctx context.Context, m *mesh.Mesh) error {

@@ -2,6 +2,11 @@
 
 package main
 
-import "jetmesh/mesh"
+import (
+	"jetmesh/mesh"
+	"jetmesh/saga"
+)
 
 var defaults = mesh.Defaults{Release: "0.8", Tenant: "tenant"}
+
+func described(w saga.Work[*sale]) saga.Work[*sale] { return w }

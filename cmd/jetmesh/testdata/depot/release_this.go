@@ -2,6 +2,14 @@
 
 package main
 
-import "jetmesh/mesh"
+import (
+	"jetmesh/mesh"
+	"jetmesh/saga"
+)
 
 var defaults = mesh.Defaults{Tenant: "tenant"}
+
+func described(w saga.Work[*sale]) saga.Work[*sale] {
+	w.Request = item{w.ID}
+	return w
+}

@@ -50,7 +50,7 @@ func newSaga(ctx context.Context, on *servers, _ settings) (contender, error) {
 			aggregate.Require(request)
 		}
 		err := saga.Execute(ctx, executor, saga.Work[*sagaOrder]{
-			ID: strconv.Itoa(o.Number), Aggregate: aggregate,
+			ID: strconv.Itoa(o.Number), Request: o.Number, Aggregate: aggregate,
 			Save: func(ctx context.Context, tx pgx.Tx, _ *sagaOrder) error { return insertOrder(ctx, tx, o) },
 		})
 		if err != nil {
