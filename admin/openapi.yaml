@@ -63,7 +63,7 @@ paths:
     post:
       operationId: enqueueEvent
       tags: [events]
-      summary: "Enqueue; a known idempotency key returns what exists"
+      summary: "Enqueue; a repeat returns what exists, and the key of another action gets 409"
       x-permission: outbox:event:create
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -638,7 +638,7 @@ paths:
     post:
       operationId: enqueueCommand
       tags: [commands]
-      summary: "Enqueue; a known idempotency key returns what exists"
+      summary: "Enqueue; a repeat returns what exists, and the key of another action gets 409"
       x-permission: outbox:compensation-command:create
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -3053,8 +3053,9 @@ components:
           description: >-
             Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated,
             permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed,
-            idempotency_key_reused, idempotency_key_in_use, unavailable, timeout, too_many_requests, internal
+            idempotency_key_reused, idempotency_key_in_use, key_taken, unavailable, timeout, too_many_requests, internal
         currentStatus: {type: string, description: 'with illegal_transition: the status that was found'}
+        existingId: {type: string, description: 'with key_taken: the event or command that has the key'}
         lastAction:
           $ref: '#/components/schemas/AuditEntry'
           description: 'with precondition_failed and illegal_transition: the last operator''s action on the record within a day, if the token may know it'
@@ -3500,7 +3501,7 @@ components:
       properties:
         record: {$ref: '#/components/schemas/EventDetail'}
         existing: {type: boolean}
-        differs: {type: boolean, description: 'it existed, with another payload, consumer or type'}
+        differs: {type: boolean, description: 'it existed, with another payload'}
     EventFilter:
       type: object
       description: >-
@@ -3681,7 +3682,7 @@ components:
       properties:
         record: {$ref: '#/components/schemas/CommandDetail'}
         existing: {type: boolean}
-        differs: {type: boolean, description: 'it existed, with another payload, consumer or type'}
+        differs: {type: boolean, description: 'it existed, with another payload'}
     CommandFilter:
       type: object
       minProperties: 1

@@ -34,7 +34,7 @@ type Backoff = event.Backoff
 //
 //   - Quiet is how long the event waits after the latest write.
 //   - AtMost is how long it waits after the first write; default 10 times Quiet.
-//   - Key says which events replace each other; by default, those with the same aggregate and header tenant.
+//   - Key says which events of one tenant replace each other; by default, those with the same aggregate.
 type Debounce = event.Debounce
 
 // FieldError says which field of an event or a setting cannot be accepted, and why. See [event.FieldError] for

@@ -54,16 +54,22 @@ func (in *writeInput) takeDebounce(i int) error {
 	if in.debounces == nil {
 		in.debounces = map[int]mesh.Debounce{}
 	}
-	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: cmp.Or(d.Key, defaultDebounceKey(e))}
+	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: debounceKey(e)}
 	e.Debounce = mesh.Debounce{}
 	e.IdempotencyKey = "debounce:" + uuid.NewString()
 	return nil
 }
 
-// defaultDebounceKey has a control character, so that no explicit key equals it. Two tenants may use one id.
-func defaultDebounceKey(e *mesh.Event) string {
-	key := e.AggregateType + "\x1f" + e.AggregateID
-	if name := tenant.Of(e.Headers); name != "" {
+// debounceKey joins its parts with a control character, which no explicit key holds. Two tenants may use one id or key.
+func debounceKey(e *mesh.Event) string {
+	key, name := e.Debounce.Key, tenant.Of(e.Headers)
+	switch {
+	case key == "":
+		key = e.AggregateType + "\x1f" + e.AggregateID
+	case name != "":
+		key = "\x1f" + key
+	}
+	if name != "" {
 		key += "\x1f" + tenant.Digest(name)
 	}
 	return key
@@ -84,8 +90,11 @@ func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, no
 		plain.headers = append(plain.headers, in.headers[i])
 		plainAt = append(plainAt, i)
 	}
-	// A write may join a waiting event whose key is the aggregate's id alone, so the order leaves out the aggregate's type.
-	lockOrder := func(i int) string { return strings.TrimPrefix(in.debounces[i].Key, in.events[i].AggregateType+"\x1f") }
+	// A write may join a waiting event whose key is the aggregate's id or the explicit key alone, so the order begins with that.
+	lockOrder := func(i int) string {
+		key := in.debounces[i].Key
+		return key[strings.IndexByte(key, '\x1f')+1:]
+	}
 	slices.SortStableFunc(debouncedAt, func(i, j int) int {
 		a, b := &in.events[i], &in.events[j]
 		return cmp.Or(cmp.Compare(lockOrder(i), lockOrder(j)), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Consumer, b.Consumer),

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/tenant"
@@ -77,14 +78,9 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			}
 		}
 		written[i].Row = *r
-		otherTenant := !tenant.Equal(r.Headers, e.Headers)
-		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || otherTenant
-		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
+		written[i].Differs = !action.SameTarget(e, &r.Event) || !tenant.Equal(r.Headers, e.Headers) || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
 		if r.ID == lineage.FromContext(ctx).ID {
 			advice.OwnEvent.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
-		}
-		if otherAggregate && !tenantsDiffer(e, r) {
-			advice.KeyReused.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("event_id", r.ID).Msg("an event was dropped, because another aggregate or tenant has used its key: put both into the key")
 		}
 	}
 	return nil

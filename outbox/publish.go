@@ -17,7 +17,7 @@ import (
 // the event in the log, whose status is pending or scheduled: only the subscribers' copies are handled.
 //
 // Published events have their own idempotency keys, apart from written events. A key is known for as long as the log
-// keeps its event. If it belongs to an event of another type or tenant, Publish returns a [*TakenError]. In all else it behaves as
+// keeps its event. If it belongs to an event of another type, aggregate or tenant, Publish returns a [*TakenError]. In all else it behaves as
 // [Client.Write].
 func (c Client[Tx]) Publish(ctx context.Context, tx Tx, events ...mesh.Event) ([]Written, error) {
 	return c.writeTo(ctx, tx, topicLogTarget, events)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
@@ -32,7 +33,7 @@ type Written struct {
 // transaction stays usable after those, and after a [*TakenError]. Roll back after any other error.
 //
 // A known idempotency key is not an error; see [Written]. But if the key belongs to an event of another consumer,
-// type or tenant, Write returns a [*TakenError], and has written the other events. If a concurrent transaction has written
+// type, aggregate or tenant, Write returns its results together with a [*TakenError]. If a concurrent transaction has written
 // the same key, Write waits for it, so two that write the same keys in opposite order can deadlock. In a repeatable-read
 // or serializable transaction, Postgres reports a serialization failure instead; retry it as usual. A key is known for as
 // long as its row exists. A settled row is purged after [RelayConfig].Retention, and its key then makes a new event.
@@ -73,51 +74,42 @@ func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events
 	return written, err
 }
 
-// A TakenError reports that [Client.Write] did not write an event, because an event of another consumer, type or tenant
-// has its idempotency key. [Client.Publish] returns it if a published event of another type or tenant has the key. The transaction
-// stays usable. If the event is needed, give it its own key.
+// A TakenError reports that an event or a command was not stored, because one of another consumer, type, aggregate or
+// tenant has its idempotency key or id. The call's other events are stored, and the transaction stays usable. If the
+// event is needed, give it its own key.
 type TakenError struct {
 	Event mesh.Event // the event that was not written
 	Row   Row        // the existing event with the same key or id
 }
 
 func (e *TakenError) Error() string {
-	what, remedy := fmt.Sprintf("idempotency key %q", e.Event.IdempotencyKey), ": give each event a key of its own, with the consumer and the type in it"
-	published := e.Event.Consumer == ""
-	if published {
-		remedy = ": give each event a key of its own, with the type in it"
+	event, row := &e.Event, &e.Row
+	what := fmt.Sprintf("idempotency key %q", event.IdempotencyKey)
+	advise := func(remedy string) string { return remedy }
+	if event.IdempotencyKey == "" || event.IdempotencyKey != row.IdempotencyKey {
+		what = "id " + event.ID
+		advise = func(string) string { return "leave the id out, and the event gets a new one" }
 	}
-	otherTenant := tenantsDiffer(&e.Event, &e.Row)
-	if otherTenant {
-		remedy = ": put the tenant into the key"
+	switch {
+	case tenant.Differ(tenant.Of(event.Headers), tenant.Of(row.Headers)):
+		return fmt.Sprintf("outbox: the event of type %s was not stored: its %s belongs to an event of another tenant: %s",
+			event.Type, what, advise("put the tenant into the key"))
+	case event.Consumer == row.Consumer && event.Type == row.Type: // the aggregate stays unnamed: it may be another customer's
+		return fmt.Sprintf("outbox: the event of type %s was not stored: its %s belongs to event %s of another aggregate: %s",
+			event.Type, what, row.ID, advise("put the aggregate into the key"))
+	case event.Consumer == "":
+		return fmt.Sprintf("outbox: the event of type %s was not published: its %s belongs to an event of type %s: %s",
+			event.Type, what, row.Type, advise("give each event a key of its own, with the type in it"))
 	}
-	if e.Event.IdempotencyKey == "" || e.Event.IdempotencyKey != e.Row.IdempotencyKey {
-		what = "id " + e.Event.ID
-		remedy = ": leave the id out, and the event gets a new one"
-	}
-	if otherTenant {
-		return fmt.Sprintf("outbox: the event of type %s was not stored: its %s belongs to an event of another tenant%s", e.Event.Type, what, remedy)
-	}
-	if published {
-		return fmt.Sprintf("outbox: the event of type %s was not published: its %s belongs to an event of type %s%s", e.Event.Type, what, e.Row.Type, remedy)
-	}
-	return fmt.Sprintf("outbox: the event for consumer %s, type %s, was not written: its %s belongs to an event for consumer %s, type %s%s",
-		e.Event.Consumer, e.Event.Type, what, e.Row.Consumer, e.Row.Type, remedy)
+	return fmt.Sprintf("outbox: the event for consumer %s, type %s, was not written: its %s belongs to an event for consumer %s, type %s: %s",
+		event.Consumer, event.Type, what, row.Consumer, row.Type, advise("give each event a key of its own, with the consumer and the type in it"))
 }
 
-// tenantsDiffer takes an erased event, which has lost its tenant, for another tenant's if its aggregate is another.
-func tenantsDiffer(e *mesh.Event, r *Row) bool {
-	if r.ContentType == mesh.ErasedContentType {
-		return tenant.DiffersFromErased(tenant.Of(e.Headers), r.AggregateType == e.AggregateType && r.AggregateID == e.AggregateID)
-	}
-	return tenant.Differ(tenant.Of(e.Headers), tenant.Of(r.Headers))
-}
-
-// takenErrors returns a joined [*TakenError] for each event whose key belongs to a different consumer, type or tenant.
+// takenErrors returns a joined [*TakenError] for each event whose key belongs to another action.
 func takenErrors(events []mesh.Event, written []Written) error {
 	var errs []error
 	for i, w := range written {
-		if w.Existed && (w.Row.Consumer != events[i].Consumer || w.Row.Type != events[i].Type || tenantsDiffer(&events[i], &w.Row)) {
+		if w.Existed && !action.SameTarget(&events[i], &w.Row.Event) {
 			errs = append(errs, &TakenError{Event: events[i], Row: w.Row})
 		}
 	}

@@ -175,6 +175,10 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 			e.IdempotencyKey = "known"
 			e.Consumer = "mail"
 		}},
+		{"put the aggregate into the key", func(e *event) {
+			e.IdempotencyKey = "known"
+			e.AggregateID = "2"
+		}},
 		{"leave the id out", func(e *event) {
 			e.ID = known.ID
 			e.Type = "other"

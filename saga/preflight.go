@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	actions "jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/readcommitted"
@@ -97,7 +98,7 @@ func checkRepeats(events []mesh.Event) error {
 		if e.ID != "" && ids[e.ID] {
 			return fmt.Errorf("saga: event %d: %w", i+1, &mesh.FieldError{Field: "id", Reason: "is used by an earlier event; leave it empty"})
 		}
-		if other := keys[k]; e.IdempotencyKey != "" && other != nil && (other.Consumer != e.Consumer || other.Type != e.Type) {
+		if other := keys[k]; e.IdempotencyKey != "" && other != nil && !actions.SameTarget(other, e) {
 			return fmt.Errorf("saga: event %d: %w", i+1, &mesh.FieldError{Field: "idempotencyKey", Reason: "is used by an earlier event; give each event its own"})
 		}
 		ids[e.ID] = true

@@ -24,6 +24,7 @@ const (
 	CodePrecondition    = "precondition_failed" // the record's ETag does not match IfMatch
 	CodeKeyReused       = "idempotency_key_reused"
 	CodeKeyInUse        = "idempotency_key_in_use"
+	CodeKeyTaken        = "key_taken" // Problem.ExistingId names the record that has the key
 	CodeUnavailable     = "unavailable"
 	CodeTimeout         = "timeout"
 	CodeInterrupted     = "interrupted" // set by this package when the caller's context ends

@@ -1453,7 +1453,7 @@ type CommandDetail struct {
 
 // CommandEnqueued defines model for CommandEnqueued.
 type CommandEnqueued struct {
-	// Differs it existed, with another payload, consumer or type
+	// Differs it existed, with another payload
 	Differs  bool          `json:"differs,omitempty,omitzero"`
 	Existing bool          `json:"existing"`
 	Record   CommandDetail `json:"record"`
@@ -2211,7 +2211,7 @@ type EventEdit struct {
 
 // EventEnqueued defines model for EventEnqueued.
 type EventEnqueued struct {
-	// Differs it existed, with another payload, consumer or type
+	// Differs it existed, with another payload
 	Differs  bool        `json:"differs,omitempty,omitzero"`
 	Existing bool        `json:"existing"`
 	Record   EventDetail `json:"record"`
@@ -3339,7 +3339,7 @@ type PauseAction struct {
 
 // Problem defines model for Problem.
 type Problem struct {
-	// Code Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated, permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed, idempotency_key_reused, idempotency_key_in_use, unavailable, timeout, too_many_requests, internal
+	// Code Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated, permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed, idempotency_key_reused, idempotency_key_in_use, key_taken, unavailable, timeout, too_many_requests, internal
 	Code string `json:"code"`
 
 	// CurrentStatus with illegal_transition: the status that was found
@@ -3349,6 +3349,9 @@ type Problem struct {
 		Detail string `json:"detail"`
 		Field  string `json:"field"`
 	} `json:"errors,omitempty,omitzero"`
+
+	// ExistingId with key_taken: the event or command that has the key
+	ExistingId string `json:"existingId,omitempty,omitzero"`
 
 	// LastAction with precondition_failed and illegal_transition: the last operator's action on the record within a day, if the token may know it
 	LastAction *AuditEntry `json:"lastAction,omitempty"`

@@ -35,15 +35,13 @@ var features = []struct {
 	{"Publish for later", reuseKey(inGo, later), repeat, refused, differs, differs},
 	{"publish() for later", reuseKey(inSQL, later), repeat, refused, repeat, repeat},
 
-	// An erased event has lost its tenant, so its aggregate decides. Only the relay ignores the aggregate's type.
+	// An erased event has lost its tenant.
 	{"Write after an erasure", reuseErasedKey(inGo), differs, differs, differs, differs},
 	{"write() after an erasure", reuseErasedKey(inSQL), differs, differs, differs, differs},
-	{"Write after an erasure, other id", reuseErasedKey(inGo, otherID), refused, refused, differs, refused},
-	{"write() after an erasure, other id", reuseErasedKey(inSQL, otherID), refused, refused, differs, refused},
-	{"Write after an erasure, other type", reuseErasedKey(inGo, otherType), refused, refused, differs, refused},
-	{"write() after an erasure, other type", reuseErasedKey(inSQL, otherType), refused, refused, differs, refused},
-	{"copy after an erasure, other id", copyMeetsErasedKey(otherID), apart, apart, repeat, apart},
-	{"copy after an erasure, other type", copyMeetsErasedKey(otherType), repeat, repeat, repeat, repeat},
+	{"Write after an erasure, other id", reuseErasedKey(inGo, otherID), refused, refused, refused, refused},
+	{"write() after an erasure, other id", reuseErasedKey(inSQL, otherID), refused, refused, refused, refused},
+	{"copy after an erasure, other id", copyMeetsErasedKey(otherID), apart, apart, apart, apart},
+	{"copy after an erasure, other type", copyMeetsErasedKey(otherType), apart, apart, apart, apart},
 
 	{"copy of a published event", copyMeetsKey, repeat, apart, repeat, repeat},
 	{"written event becomes due", dueWriteMeetsKey, repeat, apart, repeat, repeat},
@@ -55,17 +53,17 @@ var features = []struct {
 	{"Reschedule", reschedule, reaches, refused, reaches, reaches},
 	{"Cancel", cancel, reaches, refused, reaches, reaches},
 
-	// A write without a tenant does not replace a tenant's event, but a cancel deletes it. An explicit key ignores tenants.
+	// A write without a tenant does not replace a tenant's event, but a cancel deletes it.
 	{"Debounce", debounce(inGo, written), reaches, apart, apart, reaches},
 	{"debounce()", debounce(inSQL, written), reaches, apart, apart, reaches},
 	{"Debounce, published", debounce(inGo), reaches, apart, apart, reaches},
 	{"debounce(), published", debounce(inSQL), reaches, apart, apart, reaches},
-	{"Debounce with a key", debounce(inGo, debounceKey), reaches, reaches, reaches, reaches},
-	{"debounce() with a key", debounce(inSQL, debounceKey), reaches, reaches, reaches, reaches},
+	{"Debounce with a key", debounce(inGo, debounceKey), reaches, apart, apart, reaches},
+	{"debounce() with a key", debounce(inSQL, debounceKey), reaches, apart, apart, reaches},
 	{"CancelDebounced", cancelDebounced(inGo), reaches, apart, reaches, reaches},
 	{"cancel_debounced()", cancelDebounced(inSQL), reaches, apart, reaches, reaches},
-	{"CancelDebounced with a key", cancelDebounced(inGo, debounceKey), reaches, reaches, reaches, reaches},
-	{"cancel_debounced() with a key", cancelDebounced(inSQL, debounceKey), reaches, reaches, reaches, reaches},
+	{"CancelDebounced with a key", cancelDebounced(inGo, debounceKey), reaches, apart, reaches, reaches},
+	{"cancel_debounced() with a key", cancelDebounced(inSQL, debounceKey), reaches, apart, reaches, reaches},
 
 	// An empty header means no tenant, except in a waiting debounced event.
 	{"Write, empty header", reuseKey(inGo, written, emptyHeader), repeat, refused, differs, differs},
@@ -84,7 +82,7 @@ var features = []struct {
 	// A request without a tenant does not find a tenant's saga, but it finds a tenant's command or flow.
 	{"Work.ID", executeSaga, repeat, apart, apart, repeat},
 	{"command.Write", writeCommand, repeat, refused, repeat, repeat},
-	{"Commands.Enqueue", enqueueCommand, repeat, differs, repeat, repeat},
+	{"Commands.Enqueue", enqueueCommand, repeat, refused, repeat, repeat},
 	{"flow Start", startFlow, repeat, refused, repeat, repeat},
 	{"flow Get", getFlow, reaches, refused, reaches, reaches},
 	{"flow Cancel", cancelFlow, reaches, refused, reaches, reaches},

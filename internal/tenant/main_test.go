@@ -116,10 +116,10 @@ func (c trial) await(condition string) {
 	meshtest.Await(c.t, condition, func() bool { return c.holds(condition) })
 }
 
-// unlessRefused fails the test for an error that is not about tenants.
+// unlessRefused fails the test for an error that is not about tenants or aggregates.
 func (c trial) unlessRefused(err error, o outcome) outcome {
 	c.t.Helper()
-	if err != nil && strings.Contains(err.Error(), "another tenant") {
+	if err != nil && (strings.Contains(err.Error(), "another tenant") || strings.Contains(err.Error(), "another aggregate")) {
 		return refused
 	}
 	c.must(err)

@@ -23,14 +23,6 @@ func DifferSQL(a, b string) string {
 	return `coalesce(nullif(` + a + `, '') <> nullif(` + b + `, ''), false)`
 }
 
-// DiffersFromErased is [Differ] for an erased event. That event has lost its tenant, so its aggregate decides.
-func DiffersFromErased(name string, sameAggregate bool) bool { return name != "" && !sameAggregate }
-
-// DiffersFromErasedSQL is [DiffersFromErased] for two SQL expressions. It is never null.
-func DiffersFromErasedSQL(name, sameAggregate string) string {
-	return `coalesce(` + name + ` <> '' and not (` + sameAggregate + `), false)`
-}
-
 // Admits reports whether the stored side has no tenant, or the given one.
 func Admits(stored, given string) bool { return stored == "" || stored == given }
 

@@ -19,7 +19,7 @@ type Debounce = struct {
 	Quiet time.Duration
 	// AtMost is how long it waits after the first write, however many follow; default 10 times Quiet.
 	AtMost time.Duration
-	// Key says which events replace each other; by default, those with the same aggregate and header tenant.
+	// Key says which events of one tenant replace each other; by default, those with the same aggregate.
 	Key string
 }
 

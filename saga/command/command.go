@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -194,50 +193,10 @@ func renameTypeField(err error) error {
 
 // differs reports whether c has different content than from, the command that is stored under the same key.
 func (c *Command) differs(from *Command) bool {
-	if c.Consumer != from.Consumer || c.Type != from.Type || !c.sameAggregate(from) {
-		return true
-	}
 	if from.Digest != "" {
 		return c.digest() != from.Digest
 	}
 	return c.IdempotencyKey != from.IdempotencyKey || c.ContentType != from.ContentType || !bytes.Equal(c.Payload, from.Payload)
-}
-
-func (c *Command) sameAggregate(other *Command) bool {
-	return c.AggregateType == other.AggregateType && c.AggregateID == other.AggregateID
-}
-
-// checkBridged is checkKey for the bridge. It also refuses another aggregate, since Write could not report Differs.
-func (c *Command) checkBridged(stored *Command) error {
-	err := c.checkKey(stored)
-	if err == nil && !c.sameAggregate(stored) {
-		return c.keyTaken("of another aggregate", "write it with a key that no other database uses")
-	}
-	return err
-}
-
-// checkKey returns a [mesh.FieldError] if stored, which has c's key or id, is of another consumer, type or tenant.
-func (c *Command) checkKey(stored *Command) error {
-	switch {
-	case c.Consumer != stored.Consumer || c.Type != stored.Type:
-		return c.keyTaken(fmt.Sprintf("for subscriber %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the subscriber and the type in it")
-	case tenant.Differ(tenant.Of(c.Headers), tenant.Of(stored.Headers)):
-		return c.keyOfAnotherTenant()
-	}
-	return nil
-}
-
-func (c *Command) keyOfAnotherTenant() error {
-	return c.keyTaken("of another tenant", "put the tenant into the key")
-}
-
-func (c *Command) keyTaken(whose, remedy string) error {
-	field, value := "idempotencyKey", c.IdempotencyKey
-	if value == "" {
-		field, value = "id", c.ID
-		remedy = "leave the id out, and the command gets a new one"
-	}
-	return fmt.Errorf("command: refused: %w", &mesh.FieldError{Field: field, Reason: fmt.Sprintf("%q belongs to a command %s: %s", value, whose, remedy)})
 }
 
 // settled reports whether the command has succeeded or was skipped.

@@ -36,8 +36,6 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 	for name, change := range map[string]func(*command.Command){
 		"":        func(*command.Command) {},
 		"payload": func(c *command.Command) { c.Payload = []byte(`{"cents":1200}`) }, "content type": func(c *command.Command) { c.ContentType = "text/plain" },
-		"consumer": func(c *command.Command) { c.Consumer = "shipping" }, "type": func(c *command.Command) { c.Type = "payment.charge" },
-		"aggregate": func(c *command.Command) { c.AggregateID = "O-0" },
 	} {
 		c := command.Command{IdempotencyKey: "refund-1", Consumer: again.Consumer, Type: again.Type, AggregateType: again.AggregateType, AggregateID: again.AggregateID, Payload: again.Payload}
 		change(&c)
@@ -53,7 +51,7 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 	if _, _, err := e.Succeed(t.Context(), stored.ID, command.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if got := e.enqueue(keyed("refund-1")); got.Status != command.StatusSucceeded {
+	if got := e.enqueue(first.Command); got.Status != command.StatusSucceeded {
 		t.Errorf("after its end: %+v", got)
 	}
 	// Without a key each is one of its own, unless it has an id.
@@ -62,9 +60,9 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 		t.Error("two commands without a key are one")
 	}
 	c := refund()
-	c.ID = one.ID
-	if got, err := e.Enqueue(t.Context(), c); err != nil || !got.Existed || !got.Differs {
-		t.Errorf("a known id: got %+v, %v; want Existed and Differs", got, err)
+	c.ID, c.AggregateID = one.ID, one.AggregateID
+	if got, err := e.Enqueue(t.Context(), c); err != nil || !got.Existed {
+		t.Errorf("a known id: got %+v, %v; want Existed", got, err)
 	}
 }
 
@@ -72,13 +70,14 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 func TestEnqueuersThatMeetMakeOneCommand(t *testing.T) {
 	t.Parallel()
 	e := start(t)
+	same := keyed("refund-1")
 	var all sync.WaitGroup
 	got := make([]command.Enqueued, 8)
 	for i := range got {
 		_, m := e.mesh(mesh.Config{})
 		all.Go(func() {
 			var err error
-			if got[i], err = (command.Commands{Mesh: m}).Enqueue(t.Context(), keyed("refund-1")); err != nil {
+			if got[i], err = (command.Commands{Mesh: m}).Enqueue(t.Context(), same); err != nil {
 				t.Error(err)
 			}
 		})

@@ -95,20 +95,6 @@ func TestKeyOfAnotherOutboxFailsTheEventOfAnotherAction(t *testing.T) {
 	a.AwaitStatus(id, outbox.StatusDispatched)
 }
 
-func TestEnqueueWarnsOfTheKeyOfAnotherAction(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	var log logtest.Log
-	e.log = zerolog.New(&log)
-	_, e.Mesh = e.mesh(mesh.Config{})
-	c := keyed("order-8")
-	e.enqueue(c)
-	c.Consumer = "depot"
-	if id := e.enqueue(c).ID; !log.Has(`"warn"`, id, "depot", "was not enqueued") {
-		t.Errorf("got the log %s, want a warning", log.String())
-	}
-}
-
 func TestListedHeadersReachTheHandler(t *testing.T) {
 	t.Parallel()
 	e, db := withDatabase(t)
@@ -151,7 +137,7 @@ func TestDroppedCommandThatDiffersIsWarnedOf(t *testing.T) {
 	first := keyed("order-8")
 	otherAmount := first
 	otherAmount.Payload = []byte(`{"cents": 1}`)
-	for i, c := range []command.Command{first, first, otherAmount, keyed("order-8"), keyed("order-8")} {
+	for i, c := range []command.Command{first, first, otherAmount} {
 		differs := i >= 2
 		var log logtest.Log
 		e.log = zerolog.New(&log)

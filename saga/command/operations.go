@@ -37,11 +37,11 @@ type Enqueued struct {
 }
 
 // Enqueue stores a command and wakes its executors. It reports an invalid command before anything is stored, as joined
-// [mesh.FieldError]s and [mesh.KeyError]s. A duplicate key is not an error, see [Enqueued]. A new command is refused
+// [mesh.FieldError]s and [mesh.KeyError]s. A known key is treated as by [Write]. A new command is refused
 // with [ErrFull] while the bucket is over 90% full.
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
 	e, err := c.enqueue(ctx, cmd, "")
-	if e.Differs {
+	if e.Differs && err == nil {
 		advice.KeyReused.Warn(c.Mesh.Logger()).Str("command_id", e.Command.ID).Str("consumer", cmd.Consumer).Str("type", cmd.Type).
 			Msg("a command was not enqueued: its key belongs to a different command")
 	}
@@ -64,8 +64,8 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 		}
 		stored, revision, err := s.getFrom(ctx, bucket, cmd.ID)
 		if err == nil {
-			if cmd.checkBridged(&stored) != nil { // the outbox must not follow another action's command
-				return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: true}, nil
+			if err := cmd.checkKey(&stored); err != nil { // the outbox must not follow another action's command
+				return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: true}, err
 			}
 			if outbox != "" && !stored.settled() && !slices.Contains(stored.Outboxes, outbox) {
 				stored.Outboxes = append(stored.Outboxes, outbox)

@@ -34,9 +34,9 @@ const bridgeRetries = 1000
 //
 // The command gets the context's headers that box lists; see [outbox.Client.WithContextHeaders].
 //
-// A known key is not an error, unless it belongs to a command of another consumer, type or tenant. Write then returns a
-// [mesh.FieldError], and the transaction stays usable. With another aggregate or payload, Write keeps the existing
-// command, sets [Enqueued].Differs and logs a warning. Another NotBefore, Headers or MaxAttempts is ignored.
+// A known key returns the existing command. If that is of another consumer, type, aggregate or tenant, Write also returns an
+// error that is both an [*outbox.TakenError] and a [*mesh.FieldError], and the transaction stays usable. For another payload,
+// Write sets [Enqueued].Differs and logs a warning. Another NotBefore, Headers or MaxAttempts is ignored.
 //
 // Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
 // The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
@@ -67,32 +67,40 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		ID: cmd.ID, Consumer: BridgeConsumer, Type: BridgeType, AggregateType: cmd.AggregateType, AggregateID: cmd.AggregateID,
 		Payload: data, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
 	})
-	if taken, ok := errors.AsType[*outbox.TakenError](err); ok && taken.Row.Consumer == BridgeConsumer && taken.Row.Type == BridgeType {
-		return Enqueued{}, cmd.keyOfAnotherTenant()
-	}
-	if err != nil {
+	// The event does not tell the command's consumer, type and tenant, so the commands themselves are compared.
+	taken, _ := errors.AsType[*outbox.TakenError](err)
+	if err != nil && (taken == nil || taken.Row.Consumer != BridgeConsumer || taken.Row.Type != BridgeType) {
 		return Enqueued{}, fmt.Errorf("command: write: %w", err)
 	}
-	written := results[0]
-	e := Enqueued{Command: cmd, Existed: written.Existed}
-	if written.Existed {
-		var before Command
-		if err := json.Unmarshal(written.Row.Payload, &before); err != nil {
-			return Enqueued{}, fmt.Errorf("command: the existing outbox row for command %s is not a command: %w", cmd.ID, err)
-		}
-		if err := cmd.checkKey(&before); err != nil {
-			return Enqueued{}, err
-		}
-		e.Command = before
-		e.Differs = cmd.differs(&before)
+	if !results[0].Existed {
+		cmd.Status = StatusPending
+		return Enqueued{Command: cmd}, nil
 	}
+	before, err := cmd.writtenAs(&results[0].Row)
+	if err != nil {
+		return Enqueued{}, err
+	}
+	if err := cmd.checkKey(&before); err != nil {
+		return Enqueued{Command: before, Existed: true, Differs: true}, err
+	}
+	e := Enqueued{Command: before, Existed: true, Differs: cmd.differs(&before)}
 	if e.Differs { // not an error, because the caller may act on Differs
 		warnOfReusedKey(advice.Logger(ctx), &cmd)
 	}
-	if !e.Existed {
-		e.Command.Status = StatusPending
-	}
 	return e, nil
+}
+
+// writtenAs returns the command in the outbox row that has c's id. An erased row knows only its aggregate.
+func (c *Command) writtenAs(row *outbox.Row) (Command, error) {
+	if row.ContentType == mesh.ErasedContentType {
+		return Command{ID: c.ID, Consumer: c.Consumer, Type: c.Type, IdempotencyKey: c.IdempotencyKey,
+			AggregateType: row.AggregateType, AggregateID: row.AggregateID, ContentType: row.ContentType}, nil
+	}
+	var written Command
+	if err := json.Unmarshal(row.Payload, &written); err != nil {
+		return Command{}, fmt.Errorf("command: the existing outbox row for command %s is not a command: %w", c.ID, err)
+	}
+	return written, nil
 }
 
 func warnOfReusedKey(log *zerolog.Logger, dropped *Command) {
@@ -118,10 +126,7 @@ func Bridge(c Commands) mesh.Subscription {
 			outbox = ""
 		}
 		e, err := c.enqueue(ctx, cmd, outbox)
-		if e.Existed && e.Differs {
-			if err := cmd.checkBridged(&e.Command); err != nil {
-				return mesh.Permanent(err)
-			}
+		if e.Differs && !isInvalid(err) {
 			if err := checkClash(ctx, c.Mesh, d.Source, &cmd, &e.Command); err != nil {
 				return err
 			}

@@ -68,7 +68,7 @@ func (s *Handlers) SummarizeCommands(_ context.Context, r handler.In[client.Summ
 	return handler.Out{Body: answer}, nil
 }
 
-// EnqueueCommand stores a compensation command. If its idempotency key is taken, it returns the existing command.
+// EnqueueCommand stores a compensation command. For a repeat, it returns the existing command.
 func (s *Handlers) EnqueueCommand(ctx context.Context, r handler.In[client.EnqueueCommandParams, client.CommandNew]) (handler.Out, error) {
 	b := r.Body
 	payload, err := render.DecodePayload(b.Payload, b.PayloadBase64)

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -55,7 +54,7 @@ func stringsOf[S ~string](list []S) (texts []string) {
 	return texts
 }
 
-// EnqueueEvent writes an event to the outbox. If its idempotency key is taken, it returns the existing event.
+// EnqueueEvent writes an event to the outbox. For a repeat, it returns the existing event.
 func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.EnqueueEventParams, client.EventNew]) (handler.Out, error) {
 	b := r.Body
 	if err := access.CheckConsumer(ctx, b.Consumer); err != nil {
@@ -76,9 +75,6 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 			return err
 		}
 		all, err = box.Write(ctx, tx, e)
-		if taken := (*outbox.TakenError)(nil); errors.As(err, &taken) {
-			return nil // a taken idempotency key is no error: the response's field "differs" reports the mismatch
-		}
 		return err
 	})
 	if err != nil {

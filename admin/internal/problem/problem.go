@@ -46,6 +46,7 @@ const (
 	CodePrecondition = "precondition_failed"
 	CodeKeyReused    = "idempotency_key_reused"
 	CodeKeyInUse     = "idempotency_key_in_use"
+	codeKeyTaken     = "key_taken"
 	CodeUnavailable  = "unavailable"
 	CodeTimeout      = "timeout"
 	CodeTooMany      = "too_many_requests"
@@ -105,6 +106,11 @@ func Of(err error) *Problem {
 	if state := (*saga.StateError)(nil); errors.As(err, &state) {
 		p := New(409, CodeTransition, Message(state))
 		p.CurrentStatus = state.Outcome
+		return p
+	}
+	if taken, ok := errors.AsType[*outbox.TakenError](err); ok {
+		p := New(409, codeKeyTaken, Message(err))
+		p.ExistingId = taken.Row.ID
 		return p
 	}
 	switch {

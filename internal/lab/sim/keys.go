@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 )
 
@@ -14,7 +15,8 @@ var keys = feature{
 	},
 }
 
-// checkKey: a key makes one event while its row exists, and is taken only by an event.
+// checkKey: a key makes one event while its row exists, and is taken only by an event. A writer hears "repeat" only for
+// the same aggregate.
 func (w *world) checkKey(e *event, existed bool) {
 	earlier := filter(w.events, func(o *event) bool {
 		return o != e && o.key != "" && o.key == e.key && o.outbox == e.outbox && (o.consumer == "") == (e.consumer == "")
@@ -24,6 +26,10 @@ func (w *world) checkKey(e *event, existed bool) {
 	}
 	if existed && w.checks("key-taken", false, e.Mark) && len(earlier) == 0 {
 		w.fail("key-taken", "writer", "the key of %s is taken, but no event has had it", e.Mark)
+	}
+	repeats := func(o *event) bool { return o.consumer == e.consumer && o.kind == e.kind && o.Aggregate == e.Aggregate }
+	if existed && !e.refused && len(earlier) > 0 && !slices.ContainsFunc(earlier, repeats) {
+		w.fail("key-taken", "writer", "%s was dropped without an error, though only other actions have had its key", e.Mark)
 	}
 	for _, o := range earlier {
 		kept := w.settings.duration("retention")

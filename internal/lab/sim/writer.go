@@ -32,6 +32,7 @@ type event struct {
 	notBefore time.Time
 	early     time.Duration // how long before notBefore a fast database clock makes the event due
 	void      string        // why nobody may get it
+	refused   bool          // its writer got a TakenError
 	tx        *openTx
 	lockedBy  []*openTx // the transactions that have tried to cancel the debounced event
 	cancelTx  *openTx   // the latest transaction that has cancelled the debounced event
@@ -135,7 +136,8 @@ func (e *event) writeByGo(ctx context.Context, tx pgx.Tx) (existed bool, err err
 		write = outbox.New(nil).Publish
 	}
 	written, err := write(ctx, tx, e.message())
-	if errors.As(err, new(*outbox.TakenError)) {
+	e.refused = errors.As(err, new(*outbox.TakenError))
+	if e.refused {
 		return true, nil
 	}
 	if err != nil {

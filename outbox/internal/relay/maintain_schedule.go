@@ -90,8 +90,8 @@ update {{schema}}.scheduled set retry_at = null where id = any(array(
 // selectKeyConflicts finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions
 // from choosing another index: a plan made for a small outbox would read all events of the consumer.
 var selectKeyConflicts = `select from (
-	select consumer, event_type, true as same_aggregate from {{schema}}.outbox where id = s.id union all
-	select consumer, event_type, ` + store.SameAggregate + ` from {{schema}}.outbox e where idempotency_key = s.idempotency_key offset 0) o`
+	select consumer, event_type, ` + store.SameAggregate("e", "s") + ` as same_aggregate from {{schema}}.outbox e where id = s.id union all
+	select consumer, event_type, ` + store.SameAggregate("e", "s") + ` from {{schema}}.outbox e where idempotency_key = s.idempotency_key offset 0) o`
 
 // copyDueEvents copies the head of the queue into the outbox. It stores the ids that it has processed in the setting
 // jetmesh.copied. It stores the ids whose keys an open transaction has written in jetmesh.held.

@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -58,8 +58,9 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	p.dbSlots <- struct{}{} // leave pool connections free for lease renewal
 	defer func() { <-p.dbSlots }()
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
-	// Ids are unique only within an outbox: a handler may forward an event under its id.
-	sameEvent := parseErr == nil && other.ID == it.event.ID && (p.s.owns(other.Source) || sameTarget(&other, &it.event))
+	// Ids are unique only within an outbox: a handler may forward an event under its id. A writer may reuse the id of a row that is gone.
+	sameEvent := parseErr == nil && other.ID == it.event.ID &&
+		(action.SameTarget(&other, &it.event) || p.s.owns(other.Source) && action.SameAggregate(&other, &it.event))
 	switch {
 	case parseErr == nil && it.event.Consumer == store.CommandsConsumer && !p.s.owns(other.Source):
 		// A command's id comes from its key, so other outboxes may use it too. Only the bridge can compare the commands.
@@ -130,13 +131,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 // sameAction reports whether two events have the same idempotency key, consumer, type and aggregate, and do not name
 // different tenants.
 func sameAction(a, b *mesh.Event) bool {
-	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && sameTarget(a, b)
-}
-
-func sameTarget(a, b *mesh.Event) bool {
-	sameAggregate := a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
-		!tenant.Differ(tenant.Of(a.Headers), tenant.Of(b.Headers))
-	return a.Consumer == b.Consumer && a.Type == b.Type && sameAggregate
+	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && action.SameTarget(a, b)
 }
 
 // skipDuplicate settles a row whose action another outbox has published.

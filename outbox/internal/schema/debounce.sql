@@ -8,6 +8,7 @@ declare
     fresh_key text := 'debounce:' || gen_random_uuid();
     problem text;
     e record;
+    tenant_part text;
     waiting uuid;
 begin
     key := nullif(key, '');
@@ -21,8 +22,8 @@ begin
     if problem is not null then
         raise invalid_parameter_value using message = 'outbox: event refused: ' || problem;
     end if;
-    key := coalesce(key, aggregate_type || chr(31) || aggregate_id
-        || coalesce(chr(31) || encode(sha256(convert_to(nullif(e.headers ->> 'tenant', ''), 'UTF8')), 'hex'), ''));
+    tenant_part := coalesce(chr(31) || encode(sha256(convert_to(nullif(e.headers ->> 'tenant', ''), 'UTF8')), 'hex'), '');
+    key := case when key is null then aggregate_type || chr(31) || aggregate_id when tenant_part <> '' then chr(31) || key else key end || tenant_part;
     execute format($insert$
         insert into {{schema}}.%1$s as s (%2$s id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id,
             max_retries, debounce_key, not_before, debounce_until)
@@ -87,29 +88,32 @@ create trigger debounce_written before insert or update of idempotency_key on {{
     when (new.debounce_key is not null) execute function {{schema}}.debounce_written();
 
 -- The default key is the aggregate's type and id, and a digest of any tenant. They are joined by a control
--- character, which no explicit key can hold.
+-- character, which no explicit key can hold. A tenant's explicit key has the same form, with no type, and the key in place of the id.
 -- A stored key may be the id alone, and a writer may not have known the tenant yet. A write joins such an event of its own
 -- aggregate, which could otherwise be delivered after it, with older content. The lock lets only one tenant join.
 create function {{schema}}.debounce_keyed() returns trigger language plpgsql as $$
 declare
-    shorter text[] := array_remove(array[new.aggregate_id, new.aggregate_type || chr(31) || new.aggregate_id], new.debounce_key);
+    explicit text := case when left(new.debounce_key, 1) = chr(31) then split_part(new.debounce_key, chr(31), 2) end;
+    shorter text[] := case when explicit is not null then array[explicit]
+        else array_remove(array[new.aggregate_id, new.aggregate_type || chr(31) || new.aggregate_id], new.debounce_key) end;
     waiting text;
 begin
     if tg_op = 'UPDATE' then
-        new.debounce_former_key := old.debounce_key;
+        new.debounce_former_key := coalesce(old.debounce_former_key, old.debounce_key);
         return new;
     elsif tg_table_name = 'scheduled' then
         select debounce_key into waiting from {{schema}}.scheduled
         where debounce_key = any(shorter) and event_type = new.event_type and consumer = new.consumer
-            and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
+            and (explicit is not null or aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id)
             and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant') for update;
     else
         select debounce_key into waiting from {{schema}}.topic_scheduled
         where debounce_key = any(shorter) and event_type = new.event_type
-            and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
+            and (explicit is not null or aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id)
             and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant') for update;
     end if;
     new.debounce_key := coalesce(waiting, new.debounce_key);
+    new.debounce_former_key := explicit; -- a cancel may not know the tenant
     return new;
 end $$;
 create trigger debounce_joined before insert on {{schema}}.scheduled for each row
@@ -129,7 +133,7 @@ create function {{schema}}.cancel_debounced(
 ) returns integer language plpgsql as $$
 declare
     place text := '{{schema}}.topic_scheduled';
-    named text := 'event_type = $2';
+    named text := $where$event_type = $2 and (headers ->> 'tenant' = nullif($6, '')) is not false$where$;
     problem text := {{schema}}.write_text_problem('event_type', event_type, 255);
     seen uuid[];
     cancelled integer;
@@ -145,8 +149,7 @@ begin
     else
         problem := coalesce(problem, {{schema}}.write_text_problem('aggregate_type', aggregate_type, 255),
             {{schema}}.write_text_problem('aggregate_id', aggregate_id, 255));
-        named := named || ' and aggregate_type = $3 and aggregate_id = $4 and debounce_until is not null'
-            || $tenant$ and (headers ->> 'tenant' = nullif($6, '')) is not false$tenant$;
+        named := named || ' and aggregate_type = $3 and aggregate_id = $4 and debounce_until is not null';
     end if;
     if problem is not null then
         raise invalid_parameter_value using message = 'outbox: cancel refused: ' || problem;

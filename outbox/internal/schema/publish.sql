@@ -123,14 +123,14 @@ begin
             known.event_type,
             case when known.idempotency_key = idempotency_key then 'give each event a key of its own, with the type in it'
                 else 'leave the id out, and the event gets a new one' end);
-    end if;
-    if nullif(known.headers ->> 'tenant', '') <> nullif(headers ->> 'tenant', '')
-        or known.content_type = 'application/vnd.jetmesh.erased' and headers ->> 'tenant' <> '' and (known.aggregate_type, known.aggregate_id) <> (aggregate_type, aggregate_id)
-    then
+    elsif nullif(known.headers ->> 'tenant', '') <> nullif(headers ->> 'tenant', '') then
         raise unique_violation using message = 'outbox: the event was not stored: its idempotency key or id belongs to an event of another tenant: put the tenant into the key';
+    elsif (known.aggregate_type, known.aggregate_id) <> (aggregate_type, aggregate_id) then
+        raise unique_violation using message = format('outbox: the event of type %s was not stored: its %s belongs to event %s of another aggregate: %s', event_type,
+            case when known.idempotency_key = idempotency_key then 'idempotency key "' || idempotency_key || '"' else 'id ' || id end, known.id,
+            case when known.idempotency_key = idempotency_key then 'put the aggregate into the key' else 'leave the id out, and the event gets a new one' end);
     end if;
-    return jsonb_build_object('id', known.id, 'existed', true, 'differs',
-        (known.aggregate_type, known.aggregate_id, known.content_type, known.payload) <> (aggregate_type, aggregate_id, content_type, payload));
+    return jsonb_build_object('id', known.id, 'existed', true, 'differs', (known.content_type, known.payload) <> (content_type, payload));
 end $$;
 
 -- The same for a payload of text, json or jsonb. Postgres takes a parameter without a type as text.

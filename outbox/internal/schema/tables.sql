@@ -282,7 +282,7 @@ create table {{schema}}.scheduled (
     debounce_key        text, -- later writes with this key replace the event
     debounce_until      timestamptz, -- they cannot delay it beyond this time
     debounce_server     timestamptz, -- which run of Postgres took the latest change
-    debounce_former_key text -- an overdue event loses its debounce_key, but a cancel must still find it
+    debounce_former_key text -- what a cancel finds, if debounce_key holds a tenant, or is lost because the event is overdue
 ) with (autovacuum_vacuum_scale_factor = 0.01); -- the relay reads the index from the end where rows are deleted
 create index scheduled_time on {{schema}}.scheduled (not_before, id);
 create unique index scheduled_key on {{schema}}.scheduled (idempotency_key) where idempotency_key is not null;
@@ -358,7 +358,7 @@ create table {{schema}}.topic_scheduled (
     debounce_key        text, -- later writes with this key replace the event
     debounce_until      timestamptz, -- they cannot delay it beyond this time
     debounce_server     timestamptz, -- which run of Postgres took the latest change
-    debounce_former_key text -- an overdue event loses its debounce_key, but a cancel must still find it
+    debounce_former_key text -- what a cancel finds, if debounce_key holds a tenant, or is lost because the event is overdue
 ) with (autovacuum_vacuum_scale_factor = 0.01);
 create index topic_scheduled_time on {{schema}}.topic_scheduled (not_before, write_order);
 create unique index topic_scheduled_key on {{schema}}.topic_scheduled (idempotency_key) where idempotency_key is not null;

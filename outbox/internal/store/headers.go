@@ -32,10 +32,11 @@ func WithoutOwnHeaders(headers map[string]string) map[string]string {
 	return headers
 }
 
-// SameAggregate is the SQL condition that the events e and s are about one aggregate, and do not name different tenants.
-// An event may be from before its writer named tenants, or erased.
-var SameAggregate = `((e.aggregate_type, e.aggregate_id) = (s.aggregate_type, s.aggregate_id)
-	and not ` + tenant.DifferSQL(tenant.OfSQL("e.headers"), tenant.OfSQL("s.headers")) + `)`
+// SameAggregate returns the SQL condition that the rows a and b are about one aggregate, and do not name different tenants.
+func SameAggregate(a, b string) string {
+	return `((` + a + `.aggregate_type, ` + a + `.aggregate_id) = (` + b + `.aggregate_type, ` + b + `.aggregate_id)
+	and not ` + tenant.DifferSQL(tenant.OfSQL(a+".headers"), tenant.OfSQL(b+".headers")) + `)`
+}
 
 // WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
 // it exactly, so that no customer gets events by accident.

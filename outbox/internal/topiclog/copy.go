@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -39,7 +38,7 @@ const keyPrefix = `case e.run when 0 then e.consumer else e.consumer || '.' || e
 const CopyKey = `(select case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
 	from (select ` + keyPrefix + ` || ':' || e.idempotency_key offset 0) x (k))`
 
-// digestKey is used instead of CopyKey if an event of another consumer, type or tenant already has that key.
+// digestKey is used instead of CopyKey if an event of another consumer, type, aggregate or tenant already has that key.
 const digestKey = keyPrefix + ` || '.key:' || left(encode(sha256(convert_to(e.event_type || ' ' || e.idempotency_key, 'UTF8')), 'hex'), 32)`
 
 // eventKey is used instead of CopyKey or digestKey if the copy of an earlier published event still has that key. This
@@ -50,30 +49,28 @@ const eventKey = keyPrefix + ` || '.event:' || e.id`
 const IsCopyOfAnother = `coalesce(left(o.id::text, 21) = left(o.headers ->> '` + mesh.PublishedIDHeader + `', 21)
 	and o.headers ->> '` + mesh.PublishedIDHeader + `' <> e.id::text, false)`
 
-// ofOtherTenant is the SQL condition that outbox row o and event e name different tenants. An erased row has lost its
-// tenant, so its aggregate's id decides.
-var ofOtherTenant = `(` + tenant.DifferSQL(tenant.OfSQL("o.headers"), "e.tenant") + `
-	or o.content_type = '` + mesh.ErasedContentType + `' and ` + tenant.DiffersFromErasedSQL("e.tenant", "o.aggregate_id = e.aggregate_id") + `)`
+// sameAggregate is the SQL condition that outbox row o and event e are about one aggregate.
+var sameAggregate = store.SameAggregate("o", "e")
 
 // CopyOf is a lateral subquery for subscriber s's copy of the published event e. It finds the copy by its id, or else
-// by its key. An event that was written directly to the outbox with that key, for the same consumer, type and tenant,
+// by its key. An event that was written directly to the outbox with that key, for the same consumer, type and aggregate,
 // counts as the copy. A copy of an earlier published event with that key does not count.
 var CopyOf = `lateral (
 	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
 	union all
-	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key, e.aggregate_id, e.headers ->> '` + tenant.Header + `' as tenant) e,
+	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key, e.aggregate_type, e.aggregate_id, e.headers) e,
 	lateral (select * from {{schema}}.outbox o where o.idempotency_key = ` + CopyKey + ` offset 0) o
-	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + IsCopyOfAnother + ` and not ` + ofOtherTenant + `
+	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + IsCopyOfAnother + ` and ` + sameAggregate + `
 	limit 1)`
 
 // holderOf returns an SQL expression that classifies the outbox row that has the given idempotency key. Its value is:
 //   - null if no row has the key;
-//   - 'other' if the row's consumer, type or tenant differs from that of event e;
+//   - 'other' if the row's consumer, type, aggregate or tenant differs from that of event e;
 //   - 'former' if the row is the copy of an earlier published event;
 //   - 'same' otherwise: the row already stands for the same action as e.
 func holderOf(key string) string {
 	return `(select case when (o.consumer, o.event_type) <> (e.consumer, e.event_type) then 'other' when ` + IsCopyOfAnother + ` then 'former'
-		when ` + ofOtherTenant + ` then 'other' else 'same' end
+		when ` + sameAggregate + ` then 'same' else 'other' end
 		from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
 }
 
@@ -86,10 +83,10 @@ const isWanted = `e.content_type <> '` + mesh.ErasedContentType + `' and e.numbe
 const nextEvents = `
 select *, coalesce(sum(size) over (order by position rows between unbounded preceding and 1 preceding), 0) as bytes_before
 from (
-	select s.consumer, s.event_type, s.run, e.id, e.tid, e.idempotency_key, e.aggregate_id, e.tenant, e.size, e.wanted,
+	select s.consumer, s.event_type, s.run, e.id, e.tid, e.idempotency_key, e.aggregate_type, e.aggregate_id, e.headers, e.size, e.wanted,
 		coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
 	from {{schema}}.topic_subscriber s left join lateral (
-		select id, ctid as tid, idempotency_key, aggregate_id, headers ->> '` + tenant.Header + `' as tenant, position, octet_length(payload) as size,
+		select id, ctid as tid, idempotency_key, aggregate_type, aggregate_id, headers, position, octet_length(payload) as size,
 			` + isWanted + ` as wanted
 		from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place order by e.position limit c.events) e on true
 	where s.consumer = c.consumer and not s.removed

@@ -60,8 +60,11 @@ const selectDue = `select id::text from {{schema}}.topic_scheduled where not_bef
 // selectNextDue returns the seconds until the first scheduled event is due, or null.
 const selectNextDue = `(select extract(epoch from not_before - now())::float8 from {{schema}}.topic_scheduled order by not_before, write_order limit 1)`
 
+// isRepeat is the SQL condition that the scheduled event s repeats the event e, which has its key or id.
+var isRepeat = `e.event_type = s.event_type and ` + store.SameAggregate("e", "s")
+
 // enterLog moves those of the scheduled events $1 that are still due into the log. If the log already has an event of
-// the same type with the same key or id, the scheduled event counts as published and is dropped. If an event of another
+// the same type and aggregate with its key or id, the scheduled event counts as published and is dropped. If an event of another
 // type, aggregate or tenant has the key, the scheduled event gets a digest key instead. It cannot wait for the key to become
 // free, because the log may keep the other event forever.
 var enterLog = `
@@ -72,10 +75,10 @@ with due as (
 	returning *
 ),
 checked as materialized (
-	select s.*, case when e.id is not null then e.event_type = s.event_type and (` + store.SameAggregate + `) end as key_held,
-		(select e.event_type = s.event_type from {{schema}}.topic_event e where e.id = s.id) as id_held,
-		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key || case when e.event_type = s.event_type
-			then jsonb_build_array(s.aggregate_type, s.aggregate_id, s.headers ->> '` + tenant.Header + `')::text else '' end, 'UTF8')), 'hex'), 32) as digest
+	select s.*, case when e.id is not null then ` + isRepeat + ` end as key_held,
+		(select ` + isRepeat + ` from {{schema}}.topic_event e where e.id = s.id) as id_held,
+		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key
+			|| jsonb_build_array(s.aggregate_type, s.aggregate_id, s.headers ->> '` + tenant.Header + `')::text, 'UTF8')), 'hex'), 32) as digest
 	from due s left join lateral (select * from {{schema}}.topic_event e where e.idempotency_key = s.idempotency_key offset 0) e on true
 ),
 entering as materialized (

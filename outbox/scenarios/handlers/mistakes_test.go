@@ -305,7 +305,6 @@ func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
 	t.Parallel()
 	env, log := meshtest.New(t), new(logtest.Log)
 	env.Log = zerolog.New(log)
-	ctx := env.Log.WithContext(t.Context())
 	name := fmt.Sprint("quiet", time.Now().UnixNano()) // a process warns once for each name
 	sub := mesh.HandleBatch(mesh.RawRoute(name, mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error {
 		b[0].Fail(errors.New("the first step failed"))
@@ -315,24 +314,9 @@ func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
 	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
-	for _, tenant := range []string{"", "west"} { // two named tenants would get a TakenError
-		e := withSharedKey("a", "1")
-		e.Consumer = name
-		e.Type = name
-		e.Headers = map[string]string{"tenant": tenant}
-		err := outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
-			written, err := outbox.New(nil).Write(ctx, tx, e)
-			if err == nil && written[0].Differs != (tenant == "west") {
-				t.Errorf("Differs is %v for %s", written[0].Differs, tenant)
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	meshtest.Await(t, "three lines", func() bool {
-		return log.Has("another aggregate or tenant") && log.Has("has postponed", "not paid yet") && log.Has("Fail(nil)", "the first step failed")
+	env.Write(meshtest.Event(name))
+	meshtest.Await(t, "two lines", func() bool {
+		return log.Has("has postponed", "not paid yet") && log.Has("Fail(nil)", "the first step failed")
 	})
 }
 

@@ -136,7 +136,7 @@ func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context
 	cmd := &cobra.Command{Use: "enqueue --subscriber S --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: "Write a new " + noun + ` to be handled.
 
-If one with the same --key exists, that one is shown and nothing is written.`}
+If one with the same --key exists, that one is shown and nothing is written. If it has another subscriber, type, aggregate or tenant, the command fails.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if err := n.read(cmd.InOrStdin()); err != nil {
 			return err
@@ -174,7 +174,7 @@ func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueueRes
 		return err
 	}
 	if a.differs {
-		c.printHint("The existing record has another payload, subscriber, type or tenant: the key is already used for something else.")
+		c.printHint("The existing record has another payload: the key is already used for something else.")
 	}
 	return nil
 }
