@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
@@ -38,8 +39,11 @@ type Enqueued struct {
 
 // Enqueue stores a command and wakes its executors. It reports an invalid command before anything is stored, as joined
 // [mesh.FieldError]s and [mesh.KeyError]s. A known key is treated as by [Write]. A new command is refused
-// with [ErrFull] while the bucket is over 90% full.
+// with [ErrFull] while the bucket is over 90% full. The command gets the context's tenant, unless it names its own.
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
+	event := cmd.event()
+	travel.List(nil).Fill(ctx, &event)
+	cmd.Headers = event.Headers
 	e, err := c.enqueue(ctx, cmd, "")
 	if e.Differs && err == nil {
 		advice.KeyReused.Warn(c.Mesh.Logger()).Str("command_id", e.Command.ID).Str("consumer", cmd.Consumer).Str("type", cmd.Type).

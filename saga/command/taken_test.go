@@ -76,3 +76,20 @@ func TestKeyOfAnotherActionIsTaken(t *testing.T) {
 		t.Errorf("the transaction is unusable: %v", err)
 	}
 }
+
+func TestCommandHasTheContextsTenantUnlessItNamesItsOwn(t *testing.T) {
+	t.Parallel()
+	e, db := withDatabase(t)
+	for want, headers := range map[string]map[string]string{"acme": nil, "bolt": {"tenant": "bolt"}, "": {"tenant": ""}} {
+		c := keyed("of-" + want)
+		c.Headers = headers
+		got, err := e.Enqueue(mesh.WithHeader(t.Context(), "tenant", "acme"), c)
+		if err := errors.Join(err, writeAs(t, db, "acme", c)); err != nil {
+			t.Fatal(err)
+		}
+		row, _ := db.Row(got.Command.ID)
+		if got.Command.Headers["tenant"] != want || row.Headers["tenant"] != want {
+			t.Errorf("Enqueue stores the headers %v, and Write's event has %v; want the tenant %q", got.Command.Headers, row.Headers, want)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -62,12 +63,16 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: encode: %w", err)
 	}
+	var headers map[string]string
+	if name, named := cmd.Headers[tenant.Header]; named { // it may differ from the context's
+		headers = map[string]string{tenant.Header: name}
+	}
 	results, err := box.Write(ctx, tx, mesh.Event{
 		// Deduplicate by id only: an ordinary event for the same action may use the same idempotency key.
 		ID: cmd.ID, Consumer: BridgeConsumer, Type: BridgeType, AggregateType: cmd.AggregateType, AggregateID: cmd.AggregateID,
-		Payload: data, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
+		Payload: data, Headers: headers, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
 	})
-	// The event does not tell the command's consumer, type and tenant, so the commands themselves are compared.
+	// The event does not tell the command's consumer and type, so the commands themselves are compared.
 	taken, _ := errors.AsType[*outbox.TakenError](err)
 	if err != nil && (taken == nil || taken.Row.Consumer != BridgeConsumer || taken.Row.Type != BridgeType) {
 		return Enqueued{}, fmt.Errorf("command: write: %w", err)
