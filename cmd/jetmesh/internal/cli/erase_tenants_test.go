@@ -18,7 +18,7 @@ func TestEraseSparesOtherTenants(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)
 	m, _, _ := in.relay()
-	in.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	ctx := t.Context()
 	commands := map[string]string{}
 	for _, tenant := range []string{"Zürich Süd", "bolt"} {
