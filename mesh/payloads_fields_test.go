@@ -48,7 +48,11 @@ func TestMissingFieldsAgreeWithDecoding(t *testing.T) {
 	lacks[struct {
 		A int `json:",omitempty"`
 	}](t, `null`, "")
-	lacks[pointXY](t, `{"x":null,"y":null}`, "")
+	lacks[pointXY](t, `{"x":1,"y":null}`, "Y")
+	lacks[struct{ L []int }](t, `{"l":null}`, "")
+	lacks[struct {
+		A int `json:",omitempty"`
+	}](t, `{"a":null}`, "")
 	lacks[struct{ P pointXY }](t, `{"p":null}`, "P.X")
 	lacks[struct{ P *pointXY }](t, `{"p":null}`, "")
 	lacks[struct{ P *pointXY }](t, `{}`, "")

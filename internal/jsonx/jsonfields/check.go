@@ -44,12 +44,12 @@ func Unmarshal(payload []byte, into any) error {
 // because Check assumes valid JSON.
 //
 // A field is required unless it is a pointer, or its tag has omitempty or omitzero. The fields of an embedded pointer are
-// required once the payload has one of them. A field whose value is null is present, as a nil slice or map is written so.
-// But null has no fields, so it does not suffice for a required struct. Nor does it for a whole payload that is a number,
-// a string or a bool. A type that decodes itself is not looked into. Each value of a repeated key must be complete.
+// required once the payload has one of them. A nil slice or map is written as null, so null suffices for them. It does
+// not for a required struct, or for a field or whole payload that is a number, a string or a bool.
+// A type that decodes itself is not looked into. Each value of a repeated key must be complete.
 func Check(t reflect.Type, payload []byte) error {
 	s := scanner{rest: payload}
-	if isScalar(t) && s.peek() == 'n' && !decodesItself(reflect.PointerTo(t)) {
+	if s.peek() == 'n' && isScalar(t) {
 		return new(IncompleteError)
 	}
 	if err := s.check(rootPlan(t)); err != nil {
@@ -59,8 +59,9 @@ func Check(t reflect.Type, payload []byte) error {
 	return nil
 }
 
+// isScalar reports whether t is a number, a string or a bool that has no decoder of its own.
 func isScalar(t reflect.Type) bool {
-	return t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64 || t.Kind() == reflect.String
+	return (t.Kind() >= reflect.Bool && t.Kind() <= reflect.Float64 || t.Kind() == reflect.String) && !decodesItself(reflect.PointerTo(t))
 }
 
 // check consumes the next value, unless it finds a fault.
@@ -96,8 +97,10 @@ func (s *scanner) checkStruct(p *plan) *IncompleteError {
 		}
 		last = i
 		present[i] = true
-		if p.fields[i].optional && s.peek() == 'n' {
+		if f, null := &p.fields[i], s.peek() == 'n'; null && f.optional {
 			s.skip()
+		} else if null && isScalar(f.typ) {
+			return &IncompleteError{Field: "." + f.name}
 		} else if err := s.check(p.parts[i]); err != nil {
 			return err.below("." + p.fields[i].name)
 		}

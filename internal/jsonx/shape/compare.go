@@ -187,10 +187,10 @@ const (
 	unknownField = "refuses unknown fields, and does not know %s"
 )
 
-// refusesNull reports whether null is refused as the value of the resolved node n: n has required fields, or is the whole
-// payload and a scalar.
+// refusesNull reports whether null is refused as the value of the resolved node n: n has required fields, or is a scalar
+// but no item of a list or map.
 func (r Reader) refusesNull(n *node, path string) bool {
-	if path == "" && n.isScalar() {
+	if n.isScalar() && !strings.HasSuffix(path, "[]") && !strings.HasSuffix(path, "*") {
 		return true
 	}
 	for range 8 { // arrays of arrays
@@ -212,7 +212,7 @@ func (n *node) isScalar() bool {
 	case integer, number, boolean:
 		return true
 	}
-	return n.Type.name == text && n.Format == "" && n.Opaque == ""
+	return n.Quoted != "" || n.Type.name == text && n.Format == "" && n.Opaque == "" && n.Encoding == ""
 }
 
 // isJSONNumber reports whether n is a json.Number, which also decodes from a string that holds a number.

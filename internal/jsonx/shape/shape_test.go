@@ -97,7 +97,7 @@ func TestReasonsNameTheField(t *testing.T) {
 		`breaks: reads "Lines[].Name" (string), which is not written`: shape.Compare(
 			writer[struct{ Lines []line }](), reader[struct{ Lines []struct{ Name string } }]()),
 		`breaks: reads "V" (int32), which is written as int64`:          shape.Compare(writer[one[int]](), reader[one[int32]]()),
-		`breaks: reads "V" (string), which is written as base64 string`: shape.Compare(writer[one[[]byte]](), reader[one[string]]()),
+		`breaks: reads "V" (string), which is written as base64 string`: shape.Compare(writer[one[[]byte]](), reader[one[*string]]()),
 		`breaks: reads "V" as exactly 2 items`:                          shape.Compare(writer[one[[]int]](), reader[one[[2]int]]()),
 		`breaks: reads "Id" from several fields`:                        shape.Compare(writer[struct{ ID, Id int }](), reader[struct{ Id int }]()),
 		`breaks: requires a value for "V", which may be null`:           shape.Compare(writer[one[*line]](), reader[one[line]]()),
