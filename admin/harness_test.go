@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
+	"jetmesh/webhook/catalog"
 )
 
 const base = "/api/v1/admin/outbox"
@@ -408,7 +409,16 @@ func tenantToken(t *testing.T, servers ...*server) string {
 	for _, s := range servers {
 		s.awaitToken(stored.ID)
 	}
+	servers[0].offerOrders()
 	return token
+}
+
+// offerOrders lets tenants have the type of meshtest.Event.
+func (s *server) offerOrders() {
+	s.t.Helper()
+	if err := catalog.New(s.admin.Service.Mesh).Put(s.t.Context(), catalog.Type{Name: "order.created", Description: "An order."}); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 // postAtOnce spreads n requests over the servers, and counts the answers by status.

@@ -2835,7 +2835,7 @@ paths:
     delete:
       operationId: deleteWebhookEventType
       tags: [webhook-endpoints]
-      summary: "Remove an event type from the catalogue; its events are still sent"
+      summary: "Remove an event type from the catalogue; a tenant's endpoint then gets it only if an operator has named it"
       x-permission: outbox:webhook-endpoint:update
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -5056,7 +5056,8 @@ components:
         ratePerSecond: {type: integer, minimum: 1, maximum: 1000000, description: 'of each process (default: no bound)'}
         maxRetries: {type: integer, minimum: 1, maximum: 1000, description: 'attempts, the first one included: 3 means three attempts; default: 300'}
         disableAfterSeconds: {type: integer, minimum: -1, maximum: 31536000, description: 'of nothing but failures, at least 60; -1: never (default: 432000)'}
-        tenant: {type: string, minLength: 1, description: 'it gets only events whose header tenant has this value; cannot be changed'}
+        tenant: {type: string, minLength: 1, description: 'it gets only events whose header tenant has this value, and of those only the types that are in the catalogue, or that an operator gives in eventTypes without *. Once set, it cannot be changed'}
+        allTenants: {type: boolean, description: 'it gets the events of every tenant, as an owner does. With neither this nor tenant, a new endpoint gets only events without a tenant, and an update keeps the choice'}
         ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed'}
         match: {type: object, maxProperties: 10, description: 'headers that an event must have. An update without it keeps it; {} removes it', additionalProperties: {type: string, maxLength: 256}, x-go-type-skip-optional-pointer: false}
         batchSize: {type: integer, minimum: 1, maximum: 100, description: 'above 1 the body is a JSON array of up to so many events. An update without it keeps it'}
@@ -5125,6 +5126,9 @@ components:
         waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters'}
         warnings: {type: array, items: {type: string}, description: 'in the answer to a change: why the endpoint may not work as expected, or which reports were cleared'}
         tenant: {type: string}
+        allTenants: {type: boolean}
+        namedTypes: {type: array, items: {type: string}, description: 'the types that the endpoint of a tenant may get besides those of the catalogue'}
+        unsent: {$ref: '#/components/schemas/WebhookUnsent', x-go-type-skip-optional-pointer: false}
         ordered: {type: boolean}
         match: {type: object, additionalProperties: {type: string}}
         batchSize: {type: integer}
@@ -5139,6 +5143,7 @@ components:
         from: {type: string, format: date-time, description: 'events that were written at this time or later; with failedOnly, that were exhausted then'}
         to: {type: string, format: date-time, description: 'and before this one (default: now)'}
         failedOnly: {type: boolean, description: 'only its dead letters'}
+        missedOnly: {type: boolean, description: 'only events that have a tenant; to is then by default when the tenants of the endpoint were chosen'}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun: the job takes just the set that it has shown'}
         dryRun: {type: boolean, default: false}
         reason: {type: string, maxLength: 1024}
@@ -5207,6 +5212,16 @@ components:
       properties:
         subscription: {type: string}
         reason: {type: string}
+    WebhookUnsent:
+      type: object
+      description: 'events that passed the filters of an endpoint, but that it was not allowed to get; not shown to a tenant'
+      properties:
+        tenantsSince: {type: string, format: date-time, description: 'events from this time had a tenant, and the endpoint had neither tenant nor allTenants. A replay from this time with missedOnly sends them'}
+        chosenAt: {type: string, format: date-time, description: 'when it got one of the two'}
+        resent: {type: boolean, description: 'an operator has resent those events, or has declined to'}
+        types: {type: array, items: {type: string}, description: 'types that were neither named nor in the catalogue'}
+        typesSince: {type: string, format: date-time, description: 'from when; an operator clears it by enabling the enabled endpoint'}
+        allTypes: {type: boolean, description: 'the endpoint could get no other type either'}
     WebhookEndpointList:
       type: object
       required: [items]

@@ -25,10 +25,10 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	away, well, m := newCustomer(t), newCustomer(t), s.admin.Service.Mesh
 	runQueues(t, env, m, 4)
-	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", away.endpoint(`,"tenant":"acme"`), 201)
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", away.endpoint(`,"tenant":"acme","eventTypes":["order.created"]`), 201)
 	path := "/webhook-endpoints/" + e.Id
 	as[client.WebhookEndpoint](s, s.token, "POST", path+"/disable", "", 200)
-	other := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", well.endpoint(""), 201)
+	other := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", well.endpoint(`,"allTenants":true`), 201)
 	var ids []string
 	for i := range 7 {
 		ids = append(ids, writeFor(env, "acme"))

@@ -62,6 +62,7 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	acme, globex, m := newCustomer(t), newCustomer(t), s.admin.Service.Mesh
 	runQueues(t, env, m, 0)
+	s.offerOrders()
 	stored, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
 	if err != nil {
 		t.Fatal(err)

@@ -112,7 +112,7 @@ func TestRefillNamesTheOrderThatItBreaks(t *testing.T) {
 				runQueues(t, env, m, 2)
 			}
 			var paths []string
-			for _, settings := range []string{`,"ordered":true`, `,"ordered":true,"tenant":"globex"`, ""} {
+			for _, settings := range []string{`,"ordered":true,"allTenants":true`, `,"ordered":true,"tenant":"globex"`, `,"allTenants":true`} {
 				path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(settings), 201).Id
 				as[client.WebhookEndpoint](s, s.token, "POST", path+"/disable", "", 200)
 				paths = append(paths, path)

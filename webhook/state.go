@@ -33,16 +33,19 @@ type State struct {
 	// An admin server sets these when it refills the endpoint. Only [States.Enable] of an enabled endpoint clears them.
 	LostSince      time.Time `json:"lostSince,omitzero"`      // events from this time may have been purged before they were sent
 	UnorderedSince time.Time `json:"unorderedSince,omitzero"` // the endpoint is ordered, but got the events from this time after newer ones
+
+	Unsent Unsent `json:"unsent,omitzero"`
 }
 
 func (st *State) disabledByOperator() bool {
 	return st.Disabled && !st.ByTenant && st.ChangedBy != ChangedBySelf
 }
 
-// replace changes the state to next, but keeps what refills have reported.
+// replace changes the state to next, but keeps the reports of missed events.
 func (st *State) replace(next State) {
 	next.LostSince = st.LostSince
 	next.UnorderedSince = st.UnorderedSince
+	next.Unsent = st.Unsent
 	*st = next
 }
 
@@ -119,7 +122,7 @@ func (s States) get(ctx context.Context, subscription, endpoint string) (st Stat
 }
 
 // Enable resumes deliveries to an endpoint. by names the operator who requests it. If the endpoint is already enabled,
-// Enable clears [State].LostSince and UnorderedSince.
+// Enable clears [State].LostSince and UnorderedSince, and accepts what is [Unsent].
 func (s States) Enable(ctx context.Context, subscription, endpoint, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Reason: reason, ChangedBy: by})
 }
@@ -142,12 +145,13 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 		}
 		overrules := to.disabledByOperator() && !st.disabledByOperator()
 		calm := st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now())
-		reported := !st.LostSince.IsZero() || !st.UnorderedSince.IsZero()
+		reported := !st.LostSince.IsZero() || !st.UnorderedSince.IsZero() || st.Unsent != st.Unsent.accepted()
 		dismisses := reported && !to.ByTenant && !to.Disabled && !st.Disabled
 		if !overrules && !dismisses && st.Disabled == to.Disabled && calm {
 			return false
 		}
 		if dismisses {
+			to.Unsent = st.Unsent.accepted()
 			*st = to
 		} else {
 			st.replace(to)

@@ -23,9 +23,12 @@ type TapConfig struct {
 	Endpoint  Endpoint
 	Start     mesh.Start // where a new subscription starts; default: the stream's oldest event
 
-	Match   func(*mesh.Event) bool // an additional filter, applied after Types; default all
-	Ordered bool                   // see [mesh.Subscription]
-	Batch   int                    // maximum events per request, up to 100, see [BatchType]; default 1
+	Match func(*mesh.Event) bool // an additional filter, applied after Types; default all
+	// Admit is a last filter that can fail. Its error is the handler's.
+	Admit func(context.Context, mesh.Delivery[[]byte]) (bool, error)
+
+	Ordered bool // see [mesh.Subscription]
+	Batch   int  // maximum events per request, up to 100, see [BatchType]; default 1
 	// Transform returns the JSON to send in place of an event's payload, or nil to skip the event. An error makes the
 	// event a dead letter.
 	Transform func(context.Context, *mesh.Event) ([]byte, error)
@@ -44,7 +47,8 @@ type TapConfig struct {
 //
 //	m.Handle(webhook.Tap(cfg)...)
 //
-// A tap ignores the webhook.* headers of events. While the endpoint is disabled or unreachable, its events wait in the
+// A tap gets the events of all tenants unless Match excludes them; package endpoints has endpoints for one tenant.
+// It ignores the webhook.* headers of events. While the endpoint is disabled or unreachable, its events wait in the
 // stream for as long as the stream retains them. The outbox's Operator.Refill sends missed events again.
 func Tap(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(false, nil)
@@ -52,6 +56,11 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 		s := mesh.Tap(cfg.Name, mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			if !MatchesType(cfg.Types, d.Type) || cfg.Match != nil && !cfg.Match(&d.Event) {
 				return nil
+			}
+			if cfg.Admit != nil {
+				if ok, err := cfg.Admit(ctx, d); !ok {
+					return err
+				}
 			}
 			return h.deliverWhenReady(ctx, d)
 		}))

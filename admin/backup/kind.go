@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -24,13 +25,14 @@ type Kind struct {
 
 // The kinds that are backed up. The id of a [State] has the form subscription.endpoint.
 var (
-	Token    = &Kind{"token", mesh.Names.AdminBucket, "token.", stripToken}
-	Rule     = &Kind{"rule", mesh.Names.RulesBucket, "rule.", stripRule}
-	Endpoint = &Kind{"endpoint", mesh.Names.WebhooksBucket, "endpoint.", stripEndpoint}
-	State    = &Kind{"state", mesh.Names.FloorsBucket, string(floors.Endpoint), stripState} // an endpoint's state: whether it is disabled, and why
+	Token     = &Kind{"token", mesh.Names.AdminBucket, "token.", stripToken}
+	Rule      = &Kind{"rule", mesh.Names.RulesBucket, "rule.", stripRule}
+	Endpoint  = &Kind{"endpoint", mesh.Names.WebhooksBucket, "endpoint.", stripEndpoint}
+	EventType = &Kind{"event type", mesh.Names.WebhooksBucket, hookstream.CatalogPrefix, stripEventType} // an entry of the catalog, on which tenants' endpoints depend
+	State     = &Kind{"state", mesh.Names.FloorsBucket, string(floors.Endpoint), stripState}             // an endpoint's state: whether it is disabled, and why
 )
 
-var kinds = []*Kind{Token, Rule, Endpoint, State}
+var kinds = []*Kind{Token, Rule, EventType, Endpoint, State}
 
 func (k *Kind) String() string { return k.name }
 
@@ -78,6 +80,12 @@ func stripEndpoint(data []byte) (string, any, error) {
 	e = e.Shown()
 	e.Settings.Secrets = nil
 	return e.Name, e, nil
+}
+
+func stripEventType(data []byte) (string, any, error) {
+	var t struct{ Name string }
+	err := json.Unmarshal(data, &t)
+	return t.Name, nil, err
 }
 
 func stripState(data []byte) (string, any, error) {

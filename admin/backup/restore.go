@@ -199,7 +199,7 @@ func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, states *
 	state.Deleted = false
 	state.data, err = json.Marshal(webhook.State{
 		Disabled: true, Reason: reasonNoSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC(),
-		LostSince: old.LostSince, UnorderedSince: old.UnorderedSince,
+		LostSince: old.LostSince, UnorderedSince: old.UnorderedSince, Unsent: old.Unsent,
 	})
 	return state, err
 }

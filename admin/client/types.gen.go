@@ -4526,8 +4526,9 @@ type WebhookAttemptPage struct {
 
 // WebhookEndpoint defines model for WebhookEndpoint.
 type WebhookEndpoint struct {
-	BatchSize   int `json:"batchSize,omitempty,omitzero"`
-	Concurrency int `json:"concurrency,omitempty,omitzero"`
+	AllTenants  bool `json:"allTenants,omitempty,omitzero"`
+	BatchSize   int  `json:"batchSize,omitempty,omitzero"`
+	Concurrency int  `json:"concurrency,omitempty,omitzero"`
 
 	// Configured it stands in the settings of a process, and can be enabled and disabled here alone
 	Configured  bool     `json:"configured"`
@@ -4566,6 +4567,9 @@ type WebhookEndpoint struct {
 	Method     string            `json:"method,omitempty,omitzero"`
 	Name       string            `json:"name"`
 
+	// NamedTypes the types that the endpoint of a tenant may get besides those of the catalogue
+	NamedTypes []string `json:"namedTypes,omitempty,omitzero"`
+
 	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
 	Oauth   *WebhookOAuth `json:"oauth,omitempty"`
 	Ordered bool          `json:"ordered,omitempty,omitzero"`
@@ -4602,8 +4606,11 @@ type WebhookEndpoint struct {
 
 	// UnorderedSince a refill sent the events from this time out of order; an operator clears it by enabling the enabled endpoint
 	UnorderedSince time.Time `json:"unorderedSince,omitempty,omitzero"`
-	UpdatedAt      time.Time `json:"updatedAt,omitempty,omitzero"`
-	UpdatedBy      string    `json:"updatedBy,omitempty,omitzero"`
+
+	// Unsent events that passed the filters of an endpoint, but that it was not allowed to get; not shown to a tenant
+	Unsent    *WebhookUnsent `json:"unsent,omitempty"`
+	UpdatedAt time.Time      `json:"updatedAt,omitempty,omitzero"`
+	UpdatedBy string         `json:"updatedBy,omitempty,omitzero"`
 
 	// Url its host; empty if configured
 	Url string `json:"url"`
@@ -4617,6 +4624,9 @@ type WebhookEndpoint struct {
 
 // WebhookEndpointInput defines model for WebhookEndpointInput.
 type WebhookEndpointInput struct {
+	// AllTenants it gets the events of every tenant, as an owner does. With neither this nor tenant, a new endpoint gets only events without a tenant, and an update keeps the choice
+	AllTenants bool `json:"allTenants,omitempty,omitzero"`
+
 	// BatchSize above 1 the body is a JSON array of up to so many events. An update without it keeps it
 	BatchSize int `json:"batchSize,omitempty,omitzero"`
 
@@ -4679,7 +4689,7 @@ type WebhookEndpointInput struct {
 	// SuccessStatusMin default: 200
 	SuccessStatusMin int `json:"successStatusMin,omitempty,omitzero"`
 
-	// Tenant it gets only events whose header tenant has this value; cannot be changed
+	// Tenant it gets only events whose header tenant has this value, and of those only the types that are in the catalogue, or that an operator gives in eventTypes without *. Once set, it cannot be changed
 	Tenant string `json:"tenant,omitempty,omitzero"`
 
 	// Tls PEM. An update without it keeps it; {} removes it
@@ -4771,8 +4781,11 @@ type WebhookReplay struct {
 	FailedOnly bool `json:"failedOnly,omitempty,omitzero"`
 
 	// From events that were written at this time or later; with failedOnly, that were exhausted then
-	From      time.Time `json:"from"`
-	PerSecond int       `json:"perSecond,omitempty,omitzero"`
+	From time.Time `json:"from"`
+
+	// MissedOnly only events that have a tenant; to is then by default when the tenants of the endpoint were chosen
+	MissedOnly bool `json:"missedOnly,omitempty,omitzero"`
+	PerSecond  int  `json:"perSecond,omitempty,omitzero"`
 
 	// Preview of a dryRun: the job takes just the set that it has shown
 	Preview string `json:"preview,omitempty,omitzero"`
@@ -4818,6 +4831,27 @@ type WebhookTLS struct {
 
 	// Key of the client certificate; never shown
 	Key string `json:"key,omitempty,omitzero"`
+}
+
+// WebhookUnsent events that passed the filters of an endpoint, but that it was not allowed to get; not shown to a tenant
+type WebhookUnsent struct {
+	// AllTypes the endpoint could get no other type either
+	AllTypes bool `json:"allTypes,omitempty,omitzero"`
+
+	// ChosenAt when it got one of the two
+	ChosenAt time.Time `json:"chosenAt,omitempty,omitzero"`
+
+	// Resent an operator has resent those events, or has declined to
+	Resent bool `json:"resent,omitempty,omitzero"`
+
+	// TenantsSince events from this time had a tenant, and the endpoint had neither tenant nor allTenants. A replay from this time with missedOnly sends them
+	TenantsSince time.Time `json:"tenantsSince,omitempty,omitzero"`
+
+	// Types types that were neither named nor in the catalogue
+	Types []string `json:"types,omitempty,omitzero"`
+
+	// TypesSince from when; an operator clears it by enabling the enabled endpoint
+	TypesSince time.Time `json:"typesSince,omitempty,omitzero"`
 }
 
 // Actor defines model for Actor.

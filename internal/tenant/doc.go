@@ -4,7 +4,7 @@
 // since its latest deploy. There are three rules for that case:
 //
 //   - [Differ]: a side without a tenant matches every tenant. Most features use this rule.
-//   - [Admits]: only the stored side may lack the tenant. SetRecurring and webhook endpoints use it. Debounced writes
+//   - [Admits]: only the stored side may lack the tenant. SetRecurring uses it. Debounced writes
 //     and a saga's Work.ID get the same result from a [Digest] in their key.
 //   - [Equal]: both sides must agree. Written.Differs uses it.
 //

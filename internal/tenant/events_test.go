@@ -273,6 +273,6 @@ func declareRecurring(c trial) outcome {
 
 func offerToEndpoint(c trial) outcome {
 	e := c.event(c.second, written)
-	endpoint := endpoints.Endpoint{Tenant: c.first, Consumers: []string{e.Consumer}}
+	endpoint := endpoints.Endpoint{Tenant: c.first, Consumers: []string{e.Consumer}, Named: []string{e.Type}}
 	return apartUnless(endpoint.Wants(&e), reaches)
 }

@@ -88,7 +88,7 @@ var features = []struct {
 	{"flow Cancel", cancelFlow, reaches, refused, reaches, reaches},
 	{"awaited event", publishToFlow, reaches, apart, reaches, reaches},
 
-	{"webhook endpoint", offerToEndpoint, reaches, apart, apart, reaches},
+	{"webhook endpoint", offerToEndpoint, reaches, apart, apart, apart},
 }
 
 func TestEveryFeatureWithTheSameAnotherAndNoTenant(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 )
 
@@ -28,7 +29,7 @@ type Type struct {
 var ErrNotFound = errors.New("webhook: the catalogue has no such event type")
 
 const (
-	keyPrefix    = "type."
+	keyPrefix    = hookstream.CatalogPrefix
 	maxTypeBytes = 60 << 10
 )
 
@@ -75,7 +76,8 @@ func decodeValidJSON(data []byte) any {
 	return v
 }
 
-// A Catalog stores event types in the KV bucket mesh-webhooks. Changing it needs a connection with the admin role.
+// A Catalog stores event types in the KV bucket mesh-webhooks. Every tenant may receive its own events of these types.
+// Changing it needs a connection with the admin role.
 type Catalog struct{ documents mesh.Documents }
 
 // New returns the catalog of a mesh.

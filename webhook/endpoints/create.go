@@ -22,6 +22,9 @@ func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow fun
 	if err := e.complete(); err != nil {
 		return Endpoint{}, err
 	}
+	if err := r.nameTypes(ctx, &e, new(Endpoint)); err != nil {
+		return Endpoint{}, err
+	}
 	id, err := uuid.NewV7()
 	if err != nil {
 		return Endpoint{}, fmt.Errorf("webhook: make an id: %w", err)

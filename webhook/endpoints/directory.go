@@ -10,11 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 
-// A directory is an in-memory cache of the endpoints in the bucket. A sync costs one request if nothing has changed.
+// A directory is an in-memory cache of the endpoints and the catalog's names. A sync costs one request if nothing has changed.
 // Cached endpoints are replaced, never modified, so callers can share them.
 type directory struct {
 	documents mesh.Documents
@@ -24,6 +25,8 @@ type directory struct {
 	bucketCreated time.Time     // when the bucket was created, to detect a recreated bucket
 	nextSeq       uint64        // the first stream sequence not yet read
 	lastSyncStart time.Time     // when the latest successful sync began
+
+	catalog typeSet
 
 	mu     sync.RWMutex
 	byID   map[string]*Endpoint
@@ -71,9 +74,11 @@ func (d *directory) read(ctx context.Context) error {
 	}
 	info, from := *stream.CachedInfo(), d.nextSeq
 	var missing map[string]*Endpoint
+	var missingTypes []string
 	if !info.Created.Equal(d.bucketCreated) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.lastSyncStart) > fullReloadAge {
 		from = 1
 		missing = maps.Clone(d.byID)
+		missingTypes = d.catalog.list()
 		for id := range d.broken {
 			missing[id] = nil
 		}
@@ -82,15 +87,23 @@ func (d *directory) read(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		prefix := d.documents.Subject(keyPrefix)
-		err := streamread.Source{JS: js, Stream: d.documents.Stream(), Subject: prefix + "*", Opened: stream}.Between(ctx, from, 0, func(msg *streamread.Message) bool {
-			id := strings.TrimPrefix(msg.Subject, prefix)
-			delete(missing, id)
+		err := streamread.Source{JS: js, Stream: d.documents.Stream(), Subject: d.documents.Subject(">"), Opened: stream}.Between(ctx, from, 0, func(msg *streamread.Message) bool {
 			from = msg.Seq + 1
+			if name, isType := strings.CutPrefix(msg.Subject, d.documents.Subject(hookstream.CatalogPrefix)); isType {
+				missingTypes = slices.DeleteFunc(missingTypes, func(other string) bool { return other == name })
+				d.catalog.set(name, !msg.Deleted())
+			}
+			id, isEndpoint := strings.CutPrefix(msg.Subject, prefix)
+			if !isEndpoint || strings.Contains(id, ".") {
+				return true
+			}
+			delete(missing, id)
 			if msg.Deleted() {
 				d.set(id, nil, nil)
 			} else if e, err := decode(keyPrefix+id, msg.Data, msg.Seq); err != nil {
 				d.set(id, nil, err)
 			} else {
+				e.catalog = &d.catalog
 				d.set(e.ID, &e, nil)
 			}
 			return true
@@ -101,6 +114,9 @@ func (d *directory) read(ctx context.Context) error {
 	}
 	for id := range missing {
 		d.set(id, nil, nil)
+	}
+	for _, name := range missingTypes {
+		d.catalog.set(name, false)
 	}
 	d.bucketCreated = info.Created
 	d.nextSeq = max(from, info.State.LastSeq+1)
@@ -163,7 +179,7 @@ func (d *directory) matching(event *mesh.Event) (list []*Endpoint) {
 	defer d.mu.RUnlock()
 	for _, tenant := range slices.Compact([]string{"", event.Headers[TenantHeader]}) {
 		for _, e := range d.queued[consumerTenant{event.Consumer, tenant}] {
-			if e.Wants(event) {
+			if e.Passes(event) {
 				list = append(list, e)
 			}
 		}

@@ -14,5 +14,9 @@
 // ([webhook.Owner]), and every endpoint of a mesh without the MESH_HOOKS stream ([webhook.Tap]). [Registry.Move]
 // switches such a tap to a queue.
 //
+// Besides its filters, two rules keep customers apart; see [Endpoint.Allows]. An endpoint gets a tenant's events only if
+// it has that Tenant, or AllTenants. A tenant's endpoint gets only the types that an operator has named for it, or has
+// put into the catalog.
+//
 // Published events reach endpoints as the events of one shared consumer; see [TopicsConsumer].
 package endpoints

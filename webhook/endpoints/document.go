@@ -28,12 +28,19 @@ func (e Endpoint) MarshalJSON() ([]byte, error) {
 	return json.Marshal(endpointFields(e))
 }
 
-// UnmarshalJSON reads both stored forms.
+// UnmarshalJSON reads both stored forms. An endpoint that was stored without allTenants keeps what it got: the events
+// of all tenants, or the types that it names or has received.
 func (e *Endpoint) UnmarshalJSON(data []byte) error {
+	e.AllTenants = true
 	err := json.Unmarshal(data, &struct {
 		*endpointFields
 		V2 *endpointFields `json:"v2"`
 	}{(*endpointFields)(e), (*endpointFields)(e)})
+	if e.AllTenants && e.Tenant != "" {
+		e.AllTenants = false
+		e.Named = e.exactTypes()
+		e.Inheriting = e.takesUnnamedTypes()
+	}
 	e.setSecretSchemes() // a stored endpoint may lack its secrets' schemes
 	return err
 }

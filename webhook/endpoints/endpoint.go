@@ -27,9 +27,14 @@ type Endpoint struct {
 	MaxRetries int `json:"maxRetries,omitempty"`
 	// Owner makes the endpoint the handler of its single consumer; see [webhook.Owner]. It cannot be changed.
 	Owner bool `json:"owner,omitempty"`
-	// Tenant is the customer who owns the endpoint. The endpoint gets only events whose [TenantHeader] has this value.
-	// It cannot be changed.
+	// Tenant is the customer who owns the endpoint. The endpoint gets only events whose [TenantHeader] has this value,
+	// and whose type is in Named or in the catalog. Once set, it cannot be changed.
 	Tenant string `json:"tenant,omitempty"`
+	// AllTenants sends the events of every tenant; an owner always gets them. With neither AllTenants nor Tenant, the
+	// endpoint gets only events without a tenant, and reports the others in [webhook.State].Unsent.
+	AllTenants bool `json:"allTenants"` // never omitted: see UnmarshalJSON
+	// ByTenant says that the tenant asks for this creation or update, which then adds nothing to Named. It is not stored.
+	ByTenant bool `json:"-"`
 	// Match lists additional headers, with their values, that an event must have.
 	Match map[string]string `json:"match,omitempty"`
 	// Ordered sends the events of an aggregate one at a time, so a failed event blocks the later ones. It cannot be
@@ -40,8 +45,15 @@ type Endpoint struct {
 	// Transform is a CEL expression over event and data. Its value is sent in place of the payload; null sends nothing.
 	Transform string `json:"transform,omitempty"`
 
-	// The registry sets the next three fields.
+	// The registry sets the next six fields.
 
+	// Named has the types that a tenant's endpoint may get besides the catalog's: those that an operator gave in Types
+	// without *, and those that it has inherited.
+	Named []string `json:"named,omitempty"`
+	// Inheriting is true while a tenant's endpoint that was stored without Named waits for [Registry.InheritTypes].
+	Inheriting bool `json:"inheriting,omitempty"`
+	// Inherited is true from then until an operator changes Types.
+	Inherited bool `json:"inherited,omitempty"`
 	// QueuedAt is the time from which published events go to the endpoint's queue. It is zero if the endpoint uses a
 	// durable instead.
 	QueuedAt time.Time `json:"queuedAt,omitzero"`
@@ -57,6 +69,8 @@ type Endpoint struct {
 	UpdatedAt time.Time `json:"updatedAt"`
 	UpdatedBy string    `json:"updatedBy,omitempty"`
 	Revision  uint64    `json:"-"` // the KV revision, for compare-and-set
+
+	catalog *typeSet
 }
 
 // StateKey is the endpoint key under which [webhook.States] stores the state of a subscription's only endpoint.
@@ -163,6 +177,10 @@ func (e *Endpoint) complete() error {
 	if e.Owner && (len(e.Consumers) > 1 || len(e.Types) > 0 || len(e.Headers()) > 0 || e.Batch > 1) {
 		wrong("owner", "gets every event of one consumer, one per request: leave out other consumers, filters and batches")
 	}
+	e.AllTenants = e.AllTenants || e.Owner && e.Tenant == ""
+	if e.Tenant != "" && e.AllTenants {
+		wrong("allTenants", "cannot be given with a tenant: leave out one of the two")
+	}
 	if e.Tenant != "" {
 		errs = append(errs, CheckTenant(e.Tenant))
 	}
@@ -224,6 +242,9 @@ func (e *Endpoint) setSecretSchemes() {
 // or the zero value for a new one.
 func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
 	warnings = truncationWarnings(e.Transform)
+	if e.allowsNoType() {
+		warnings = append(warnings, "the endpoint gets no events yet, because a tenant gets only types that are in the catalogue, or that an operator names with --type, without *")
+	}
 	if before.ID != "" && e.narrows(before) {
 		warnings = append(warnings, "waiting events that the new filters exclude are dropped: to send them, restore the filters and replay them")
 	}
@@ -234,7 +255,7 @@ func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Match)) {
 		if strings.EqualFold(name, TenantHeader) {
-			warnings = append(warnings, fmt.Sprintf("match %s does not match the header tenant, because names are case-sensitive: for one tenant's events, create an endpoint and set tenant", name))
+			warnings = append(warnings, fmt.Sprintf("match %s does not match the header tenant, because names are case-sensitive: for one tenant's events, set tenant", name))
 		}
 		if value := e.Match[name]; strings.Contains(value, ",") && value != before.Match[name] {
 			warnings = append(warnings, fmt.Sprintf("match %s takes only events whose header is exactly %q, because a comma separates nothing: "+

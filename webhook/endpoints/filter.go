@@ -35,8 +35,13 @@ func (e *Endpoint) Headers() map[string]string {
 	return all
 }
 
-// Wants reports whether an event passes the endpoint's filters.
+// Wants reports whether the endpoint gets an event: it passes the filters, and is allowed.
 func (e *Endpoint) Wants(event *mesh.Event) bool {
+	return e.Passes(event) && e.Allows(event.Type, tenant.Of(event.Headers))
+}
+
+// Passes reports whether an event passes the endpoint's filters. See also [Endpoint.Allows].
+func (e *Endpoint) Passes(event *mesh.Event) bool {
 	for name, value := range e.Match {
 		if event.Headers[name] != value {
 			return false
@@ -50,8 +55,8 @@ func (e *Endpoint) WantsType(eventType string) bool { return webhook.MatchesType
 
 // narrows reports whether the endpoint's filters may exclude an event that passed those of before.
 func (e *Endpoint) narrows(before *Endpoint) bool {
-	for name, value := range e.Match {
-		if before.Match[name] != value {
+	for name, value := range e.Headers() {
+		if before.Headers()[name] != value {
 			return true
 		}
 	}

@@ -64,7 +64,7 @@ func TestSoakTenThousandEndpoints(t *testing.T) {
 	for i := range many {
 		creating.Go(func() error {
 			name := strconv.Itoa(i)
-			e, err := f.registry.Create(t.Context(), endpoints.Endpoint{Name: name, Tenant: name, Settings: settings(p.URL + "/" + name)}, "ann")
+			e, err := f.registry.Create(t.Context(), endpoints.Endpoint{Name: name, Tenant: name, Types: []string{"order.created"}, Settings: settings(p.URL + "/" + name)}, "ann")
 			if err != nil {
 				return err
 			}

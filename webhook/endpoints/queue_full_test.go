@@ -65,8 +65,8 @@ func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 	})
 	f.run()
 	f.awaitRunners(1)
-	down := endpoints.SubscriptionOf(f.queued(p, endpoints.Endpoint{Name: "down", MaxRetries: 1}).ID)
-	busy := endpoints.SubscriptionOf(f.queued(p, endpoints.Endpoint{Name: "busy", Tenant: "busy"}).ID)
+	down := endpoints.SubscriptionOf(f.queued(p, endpoints.Endpoint{Name: "down", AllTenants: true, MaxRetries: 1}).ID)
+	busy := endpoints.SubscriptionOf(f.queued(p, endpoints.Endpoint{Name: "busy", Tenant: "busy", Types: []string{"order.created"}}).ID)
 	toBusy := map[string]string{"tenant": "busy"}
 	f.Write(numbered(1, "a", toBusy), numbered(2, "b", nil), numbered(3, "c", nil))
 	gauge := func(name, of string) float64 {

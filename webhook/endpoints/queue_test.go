@@ -106,8 +106,9 @@ func TestQueuesSendEachEndpointItsEventsOnce(t *testing.T) {
 	stop := f.run()
 	f.awaitRunners(1)
 	for _, e := range []endpoints.Endpoint{
-		{Name: "all"}, {Name: "acme", Tenant: "acme"}, {Name: "eu", Match: map[string]string{"region": "eu"}}, {Name: "refunds", Types: []string{"refund.*"}},
-		{Name: "odd", Transform: `data % 2 == 1 ? dyn([data]) : null`}, {Name: "batch", Batch: 2},
+		{Name: "all", AllTenants: true}, {Name: "acme", Tenant: "acme", Types: []string{"order.created"}},
+		{Name: "eu", AllTenants: true, Match: map[string]string{"region": "eu"}}, {Name: "refunds", Types: []string{"refund.*"}},
+		{Name: "odd", AllTenants: true, Transform: `data % 2 == 1 ? dyn([data]) : null`}, {Name: "batch", AllTenants: true, Batch: 2},
 	} {
 		f.queued(p, e)
 	}

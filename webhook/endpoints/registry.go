@@ -66,22 +66,31 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 	if !found {
 		return Endpoint{}, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
-	return decode(keyPrefix+id, data, revision)
+	e, err := decode(keyPrefix+id, data, revision)
+	if err == nil {
+		err = r.readCatalog(ctx, &e)
+	}
+	return e, err
 }
 
 // Update replaces the endpoint with e's id, if it is still at e.Revision; 0 means any revision. Fields masked by
-// [Endpoint.Shown] keep their stored values, and so do the secrets if none are given.
+// [Endpoint.Shown] keep their stored values, and so do the secrets if none are given. With neither Tenant nor AllTenants,
+// the stored choice stays.
 func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
+	wasUndecided := false
 	updated, err := r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
 		e.restoreMasked(old)
-		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered, "tenant": e.Tenant != "" && e.Tenant != old.Tenant} {
+		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered} {
 			if changed {
 				return &mesh.FieldError{Field: field, Reason: "cannot be changed: make another endpoint"}
 			}
 		}
 		e.Owner = old.Owner
 		e.Ordered = old.Ordered
-		e.Tenant = old.Tenant
+		wasUndecided = old.Undecided()
+		if err := e.keepTenants(old); err != nil {
+			return err
+		}
 		e.QueuedAt = old.QueuedAt
 		e.Draining = old.Draining
 		e.DefaultScheme = old.DefaultScheme && (e.Settings.Scheme == "" || e.Settings.Scheme == old.Settings.Scheme)
@@ -91,10 +100,16 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 		if !slices.Equal(e.Consumers, old.Consumers) {
 			return &mesh.FieldError{Field: "consumers", Reason: "cannot be changed, since the endpoint has one stream position for all its consumers: make another endpoint"}
 		}
+		if err := r.nameTypes(ctx, &e, old); err != nil {
+			return err
+		}
 		e.CreatedAt = old.CreatedAt
 		*old = e
 		return nil
 	})
+	if err == nil && wasUndecided && !updated.Undecided() {
+		r.noteChoice(ctx, &updated)
+	}
 	r.syncTopicsOf(ctx, &updated)
 	return updated, err
 }

@@ -35,8 +35,8 @@ func TestEndpointsGetOneKeyForAnEventThatIsWrittenAgain(t *testing.T) {
 		}
 	}))
 	t.Cleanup(partner.Close)
-	f.create(endpoints.Endpoint{Name: "single", Consumers: []string{"billing"}, Settings: settings(partner.URL)})
-	f.create(endpoints.Endpoint{Name: "batches", Consumers: []string{"billing"}, Batch: 10, Settings: settings(partner.URL)})
+	f.create(endpoints.Endpoint{Name: "single", AllTenants: true, Consumers: []string{"billing"}, Settings: settings(partner.URL)})
+	f.create(endpoints.Endpoint{Name: "batches", AllTenants: true, Consumers: []string{"billing"}, Batch: 10, Settings: settings(partner.URL)})
 	f.run()
 
 	// send returns the key that both endpoints have got. It then removes the row, as a restore would.

@@ -59,7 +59,12 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	copying.SetLimit(8)
 	for _, e := range r.registry.directory.matching(&d.Event) {
 		if refilled && since.After(e.CreatedAt.Add(-clockskew.Servers)) || !since.Before(e.QueuedAt) {
-			copying.Go(func() error { return r.writer.Write(ctx, SubscriptionOf(e.ID), d.Event, since, until) })
+			copying.Go(func() error {
+				if !e.queues(&d.Event) {
+					return r.noteUnsent(ctx, e, d)
+				}
+				return r.writer.Write(ctx, SubscriptionOf(e.ID), d.Event, since, until)
+			})
 		}
 	}
 	return r.postponeRouting(copying.Wait())

@@ -133,7 +133,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	}
 	var all sync.WaitGroup
-	all.Go(func() { r.registry.documents.Watch(ctx, keyPrefix+"*", notify) })
+	all.Go(func() { r.registry.documents.Watch(ctx, ">", notify) })
 	var statesRead atomic.Bool
 	exported := map[string]bool{} // guarded by r.mu
 	all.Go(func() {
@@ -153,6 +153,11 @@ func (r *Runner) Run(ctx context.Context) error {
 	startQueues := sync.OnceFunc(func() {
 		all.Go(func() { r.runQueues(ctx) })
 		all.Go(func() { r.writer.Run(ctx) })
+	})
+	all.Go(func() {
+		for retry.Sleep(ctx, inheritAfter); ctx.Err() == nil; retry.Sleep(ctx, time.Minute) {
+			r.inheritTypes(ctx)
+		}
 	})
 	active := map[string]*runningPlan{}
 	for ctx.Err() == nil {
@@ -234,7 +239,7 @@ func (r *Runner) plans() map[string]subscriptionPlan {
 	}
 	plans, routed := map[string]subscriptionPlan{}, map[string]time.Time{}
 	for _, e := range list {
-		if st := r.stateOf(e.ID); e.HasDurable() && !st.Disabled {
+		if st := r.stateOf(e.ID); e.HasDurable() && !st.Disabled && !e.Inheriting {
 			revision := planRevision{e.Revision, st.ChangedAt.UnixMicro()}
 			plans[SubscriptionOf(e.ID)] = subscriptionPlan{revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
 		}
@@ -272,7 +277,7 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	if e.Owner {
 		subs = webhook.Owner(cfg)
 	} else {
-		cfg.Match = e.Wants
+		cfg.Admit = func(ctx context.Context, d mesh.Delivery[[]byte]) (bool, error) { return r.admit(ctx, e, d) }
 		cfg.Start.Since = e.CreatedAt
 		subs = webhook.Tap(cfg)
 		subs[0] = meshaccess.Private.Until(subs[0], e.QueuedAt)

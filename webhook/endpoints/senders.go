@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -32,7 +31,7 @@ func (r *Runner) handlerOf(queue string) *hookqueue.Handler {
 	e := r.registry.directory.get(id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e == nil || r.states[id].Disabled || e.Ordered && e.Draining { // an ordered endpoint's queue waits until its old durable has delivered the older events
+	if e == nil || r.states[id].Disabled || e.Inheriting || e.Ordered && e.Draining { // an ordered endpoint's queue waits until its old durable has delivered the older events
 		return nil
 	}
 	if r.senders[id].endpoint != e {
@@ -60,19 +59,10 @@ func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, erro
 	}
 	send := s.Handle
 	s.Handle = func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		if e.Wants(&d.Event) {
-			return send(ctx, d)
+		if ok, err := r.admit(ctx, e, d); !ok {
+			return err
 		}
-		// The event does not match. Either an operator's refill queued it without filtering, or the router has seen a
-		// newer filter than this process. Sync to find out.
-		if err := r.registry.directory.sync(ctx); err != nil {
-			return mesh.Postpone(time.Second, sibling.Fault{Err: err})
-		}
-		if r.registry.directory.get(e.ID) != e {
-			return mesh.Postpone(0, sibling.Fault{Err: mesh.ErrConflict})
-		}
-		d.Note("not sent: the endpoint's filters do not match")
-		return nil
+		return send(ctx, d)
 	}
 	return s, nil
 }

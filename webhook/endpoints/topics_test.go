@@ -13,7 +13,7 @@ import (
 )
 
 func topicEndpoint(name, url string, types ...string) endpoints.Endpoint {
-	return endpoints.Endpoint{Name: name, Consumers: []string{endpoints.TopicsConsumer}, Types: types, Settings: settings(url)}
+	return endpoints.Endpoint{Name: name, AllTenants: true, Consumers: []string{endpoints.TopicsConsumer}, Types: types, Settings: settings(url)}
 }
 
 // publish returns the id of the event's copy for endpoints.
@@ -53,6 +53,7 @@ func TestEndpointsShareOneCopyOfAPublishedEvent(t *testing.T) {
 			}
 			all, acme := newReceiver(t), newReceiver(t)
 			ofTenant := topicEndpoint("acme", acme.URL, "order.placed")
+			ofTenant.AllTenants = false
 			ofTenant.Tenant = "acme"
 			ofTenant.Ordered = true
 			for _, e := range []endpoints.Endpoint{topicEndpoint("all", all.URL, "order.placed", "order.paid"), ofTenant} {

@@ -73,6 +73,7 @@ func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	if e.Tenant == "" {
 		e.Tenant = t.Name
 	}
+	e.ByTenant = true
 	if len(e.Consumers) == 0 {
 		e.Consumers = t.Consumers
 		if len(t.Consumers) > 1 { // leave the topics consumer out of the default, because it needs exact event types
@@ -82,6 +83,8 @@ func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 	switch {
 	case e.Tenant != t.Name:
 		return wrong("tenant", "must be left out, or be %s", t.Name)
+	case e.AllTenants:
+		return wrong("allTenants", "can be set by an operator only")
 	case e.Owner:
 		return wrong("owner", "can be set by an operator only")
 	case !t.CanSee(e):
@@ -119,9 +122,14 @@ func (t *Tenant) CheckReplayLimit(events int) error {
 	return nil
 }
 
-// RedactState hides from a tenant the name and reason of an operator who changed an endpoint's state.
+// RedactState hides from a tenant the name and reason of an operator who changed an endpoint's state, and the
+// events that it may not get.
 func (t *Tenant) RedactState(st webhook.State) webhook.State {
-	if t != nil && !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
+	if t == nil {
+		return st
+	}
+	st.Unsent = webhook.Unsent{}
+	if !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
 		st.ChangedBy = "operator"
 		st.Reason = ""
 	}

@@ -18,16 +18,16 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// An eventSelection filters a consumer's events by headers and type.
+// An eventSelection filters a consumer's events by headers, type and tenant.
 type eventSelection struct {
 	Headers map[string]string // an event must have all these headers, with these values
-	Type    func(string) bool // reports whether an event type is wanted
+	Takes   func(eventType, tenant string) bool
 }
 
 // periodRows selects the rows of a period. It includes pending rows, because the relay marks a row as published only
 // afterwards.
 const periodRows = `
-select id::text, seq, event_type from {{schema}}.outbox
+select id::text, seq, event_type, coalesce(headers ->> '` + endpoints.TenantHeader + `', '') from {{schema}}.outbox
 where consumer = $1 and seq > $2 and created_at < $4
 	and case when $5 then coalesce(published_at >= $3, status = 'pending')
 		else created_at >= $3 and (published_at is not null or status = 'pending') and content_type <> '` + mesh.ErasedContentType + `' end
@@ -37,9 +37,10 @@ order by seq limit $8`
 const periodPageSize = 5000
 
 type periodRow struct {
-	ID   string
-	Seq  int64
-	Type string
+	ID     string
+	Seq    int64
+	Type   string
+	Tenant string
 }
 
 // EachWritten calls fn, oldest first, with the id of each selected event of a consumer that was written in [from, to).
@@ -67,7 +68,7 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 		}
 		for _, r := range page {
 			p.After = r.Seq
-			if s.Type != nil && !s.Type(r.Type) {
+			if !s.Takes(r.Type, r.Tenant) {
 				continue
 			}
 			if err := fn(r); err != nil {
@@ -172,5 +173,16 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 
 // SelectionOf selects the events that an endpoint wants.
 func SelectionOf(e *endpoints.Endpoint) eventSelection {
-	return eventSelection{Headers: e.Headers(), Type: e.WantsType}
+	return eventSelection{e.Headers(), func(eventType, tenant string) bool { return e.WantsType(eventType) && e.Allows(eventType, tenant) }}
+}
+
+// MissedBy is like [SelectionOf], but selects only events that have a tenant.
+func MissedBy(e *endpoints.Endpoint) eventSelection {
+	wanted := SelectionOf(e)
+	return eventSelection{wanted.Headers, func(eventType, tenant string) bool { return tenant != "" && wanted.Takes(eventType, tenant) }}
+}
+
+// passing selects the events that pass an endpoint's filters. Its sender leaves out and reports those that are not allowed.
+func passing(e *endpoints.Endpoint) eventSelection {
+	return eventSelection{e.Headers(), func(eventType, _ string) bool { return e.WantsType(eventType) }}
 }

@@ -164,7 +164,7 @@ func (t *Reconciler) refillGap(ctx context.Context, queue string, gap hookqueue.
 	if err := t.noteHarm(ctx, queue, gap); err != nil {
 		return err
 	}
-	done, err := refillQueue(ctx, t.deps.Operator, queue, gap, SelectionOf(&e), room)
+	done, err := refillQueue(ctx, t.deps.Operator, queue, gap, passing(&e), room)
 	if done.Missing > 0 {
 		t.log.Warn().Str("endpoint", id).Int("events", done.Missing).Msg("events that waited for a webhook endpoint were purged and are not sent")
 	}

@@ -44,6 +44,9 @@ func (t *Reconciler) Run(ctx context.Context) error {
 
 // Reconcile compares the taps and queues with the endpoints once, and takes the next step for each that differs.
 func (t *Reconciler) Reconcile(ctx context.Context) error {
+	if err := t.deps.Endpoints.InheritTypes(ctx, t.receivedTypes); err != nil && ctx.Err() == nil {
+		t.log.Debug().Err(err).Msg("store the types that tenants' webhook endpoints have received")
+	}
 	subs, err := t.deps.Mesh.Subscriptions(ctx)
 	if err != nil {
 		return err
@@ -60,12 +63,13 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	taps, disabled := map[string]*mesh.SubscriptionState{}, map[string]bool{}
+	taps, disabled, awaitsChoice := map[string]*mesh.SubscriptionState{}, map[string]bool{}, map[string]bool{}
 	for i := range subs {
 		taps[subs[i].Name] = &subs[i]
 	}
 	for _, st := range states {
 		disabled[st.Subscription] = st.Disabled
+		awaitsChoice[st.Subscription] = !st.Unsent.TenantsSince.IsZero() && st.Unsent.ChosenAt.IsZero()
 		if taps[st.Subscription] == nil {
 			taps[st.Subscription] = new(mesh.SubscriptionState)
 		}
@@ -87,6 +91,9 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	routed := map[string]bool{}
 	for _, e := range list {
 		name := endpoints.SubscriptionOf(e.ID)
+		if awaitsChoice[name] && !e.Undecided() {
+			note(t.deps.EndpointStates.NoteChoice(ctx, name, endpoints.StateKey), name)
+		}
 		tap := taps[name]
 		delete(taps, name)
 		_, hasQueue := queues[name]

@@ -14,7 +14,7 @@ func CheckWanted(e *endpoints.Endpoint, event *mesh.Event) error {
 	if e.Owner || e.Wants(event) {
 		return nil
 	}
-	return &outbox.StateError{Op: outbox.OpReplay, EventID: event.ID, Reason: "the endpoint's filters exclude it: widen them with `jetmesh webhooks update`"}
+	return &outbox.StateError{Op: outbox.OpReplay, EventID: event.ID, Reason: e.WhyNot(event)}
 }
 
 // CheckLetterWanted is [CheckWanted] for a dead letter. It leaves a letter that is missing, malformed or of no endpoint to

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -162,9 +163,15 @@ func (s *Snapshot) endpointStates() map[string][]subhealth.Endpoint {
 
 // EndpointState converts an endpoint's state.
 func (s *Snapshot) EndpointState(e *client.WebhookEndpoint) subhealth.Endpoint {
+	var unsent webhook.Unsent
+	if u := e.Unsent; u != nil {
+		unsent = webhook.Unsent{
+			TenantsSince: u.TenantsSince, ChosenAt: u.ChosenAt, Resent: u.Resent, Types: strings.Join(u.Types, " "), TypesSince: u.TypesSince, AllTypes: u.AllTypes,
+		}
+	}
 	return subhealth.Endpoint{ID: e.Id, Owed: s.health.owedReplays[e.Id], State: webhook.State{
 		Disabled: !e.Enabled, Reason: e.EnabledReason, ChangedBy: e.EnabledChangedBy, ChangedAt: e.EnabledChangedAt, FailingSince: e.FailingSince, PausedUntil: e.PausedUntil,
-		LostSince: e.LostSince, UnorderedSince: e.UnorderedSince,
+		LostSince: e.LostSince, UnorderedSince: e.UnorderedSince, Unsent: unsent,
 	}}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
@@ -52,10 +53,12 @@ func (s *Handlers) PutWebhookEventType(ctx context.Context, r handler.In[handler
 	if err := catalog.New(s.Mesh).Put(ctx, *r.Body); err != nil {
 		return handler.Out{}, err
 	}
+	s.Backup.Save(ctx, backup.EventType, r.Id)
 	return eventTypeOf(*r.Body)
 }
 
-// DeleteWebhookEventType removes an event type from the catalog. Its events are still sent.
+// DeleteWebhookEventType removes an event type from the catalog. A tenant's endpoint then gets it only if an operator
+// has named it.
 func (s *Handlers) DeleteWebhookEventType(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -64,6 +67,7 @@ func (s *Handlers) DeleteWebhookEventType(ctx context.Context, r handler.In[hand
 	if err != nil {
 		return handler.Out{}, err
 	}
+	s.Backup.Save(ctx, backup.EventType, r.Id)
 	return eventTypeOf(t)
 }
 

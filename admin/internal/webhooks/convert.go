@@ -2,6 +2,7 @@ package webhooks
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -15,7 +16,7 @@ import (
 // their values from old if the body omits them.
 func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoints.Endpoint {
 	e := endpoints.Endpoint{
-		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries, Tenant: b.Tenant, Ordered: b.Ordered,
+		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries, Tenant: b.Tenant, AllTenants: b.AllTenants, Ordered: b.Ordered,
 		Match: *cmp.Or(b.Match, &old.Match), Batch: cmp.Or(b.BatchSize, old.Batch), Transform: *cmp.Or(b.Transform, &old.Transform),
 		Settings: webhook.Endpoint{
 			URL: b.Url, Signing: b.SigningEnabled, Scheme: string(b.SignatureScheme), Method: string(b.Method), ContentType: b.ContentType, Headers: b.Headers,
@@ -77,7 +78,7 @@ func endpointOf(made *endpoints.Endpoint, st *webhook.State) client.WebhookEndpo
 		SuccessStatusMin: c.SuccessMin, SuccessStatusMax: c.SuccessMax, RetryClientErrors: c.RetryClientErrors, RequestTimeoutSeconds: int(c.RequestTimeout / time.Second),
 		Concurrency: c.Concurrency, RatePerSecond: int(c.Rate), MaxRetries: e.MaxRetries, DisableAfterSeconds: int(c.DisableAfter / time.Second),
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, UpdatedBy: e.UpdatedBy,
-		Queued: e.Queued(), Tenant: e.Tenant, Ordered: e.Ordered, Match: e.Match, BatchSize: e.Batch, Transform: e.Transform,
+		Queued: e.Queued(), Tenant: e.Tenant, AllTenants: e.AllTenants, NamedTypes: e.Named, Ordered: e.Ordered, Match: e.Match, BatchSize: e.Batch, Transform: e.Transform,
 	}
 	if t := c.TLS; t != nil {
 		to.Tls = &client.WebhookTLS{Ca: t.CA, Certificate: t.Certificate, Key: t.Key}
@@ -114,6 +115,11 @@ func withState(to client.WebhookEndpoint, st *webhook.State) client.WebhookEndpo
 	to.FailingSince = st.FailingSince
 	to.LostSince = st.LostSince
 	to.UnorderedSince = st.UnorderedSince
+	if u := st.Unsent; !u.TenantsSince.IsZero() || !u.TypesSince.IsZero() {
+		to.Unsent = &client.WebhookUnsent{
+			TenantsSince: u.TenantsSince, ChosenAt: u.ChosenAt, Resent: u.Resent, Types: strings.Fields(u.Types), TypesSince: u.TypesSince, AllTypes: u.AllTypes,
+		}
+	}
 	if st.PausedUntil.After(time.Now()) {
 		to.PausedUntil = st.PausedUntil
 	}

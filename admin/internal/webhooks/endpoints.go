@@ -184,6 +184,10 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
 	warnings := slices.Concat(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old), s.remainingPause(&e, &old, &st))
+	if old.Undecided() && !e.Undecided() && !st.Unsent.TenantsSince.IsZero() {
+		st.Unsent.ChosenAt = e.UpdatedAt
+		warnings = append(warnings, "the endpoint has missed tenants' events: to send them, run `jetmesh webhooks resend "+e.ID+" --missed`")
+	}
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, warnings...)}, nil
 }
 

@@ -19,28 +19,30 @@ import (
 	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
 // replayTarget reads an endpoint that events can be resent to. It refuses an endpoint that owns its consumer: a replay
 // there would change the events' status, which requires the permissions for events.
-func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
-	e, _, err := s.matchCreatedEndpoint(ctx, id, "")
+func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, webhook.State, error) {
+	e, st, err := s.matchCreatedEndpoint(ctx, id, "")
 	if err == nil && e.Owner {
 		err = problem.New(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --subscriber "+e.Consumers[0]+"`")
 	}
-	return e, err
+	return e, st, err
 }
 
 // RedeliverToWebhookEndpoint sends one event to an endpoint again, and discards the event's dead letters at that
 // endpoint.
 func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (handler.Out, error) {
-	e, err := s.replayTarget(ctx, r.Id)
+	e, _, err := s.replayTarget(ctx, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	event, err := s.findEvent(ctx, &e, r.Body.EventId)
-	if e.Tenant != "" && (errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&event)) { // a missing and an unwanted event get the same error: the event may be another tenant's
+	hidden := !e.Passes(&event) || access.TenantOf(ctx) != nil && !e.Wants(&event)
+	if e.Tenant != "" && (errors.Is(err, outbox.ErrNotFound) || err == nil && hidden) { // the same error as for a missing event: it may be another tenant's, or internal
 		err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
 	}
 	if err == nil && slices.Contains(e.Consumers, event.Consumer) { // Redeliver refuses the events of other consumers
@@ -85,7 +87,7 @@ func (s *Handlers) findEvent(ctx context.Context, e *endpoints.Endpoint, id stri
 // ReplayToWebhookEndpoint previews or starts a job that resends a period's events, or only its dead letters, to an
 // endpoint.
 func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[handler.None, client.WebhookReplay]) (handler.Out, error) {
-	e, err := s.replayTarget(ctx, r.Id)
+	e, st, err := s.replayTarget(ctx, r.Id)
 	if err == nil {
 		err = access.CheckEndpointConsumers(ctx, e.Consumers)
 	}
@@ -93,14 +95,26 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		return handler.Out{}, err
 	}
 	b, name := r.Body, endpoints.SubscriptionOf(e.ID)
-	to := cmp.Or(b.To, s.Mesh.Now().Add(clockskew.Servers))
+	to, selection := cmp.Or(b.To, s.Mesh.Now().Add(clockskew.Servers)), hooktaps.SelectionOf(&e)
+	if b.MissedOnly {
+		if e.Undecided() {
+			return handler.Out{}, problem.New(409, problem.CodeTransition, "nobody has chosen the endpoint's tenants: run `jetmesh webhooks update "+e.ID+"` with --tenant NAME or --all-tenants")
+		}
+		if b.FailedOnly {
+			return handler.Out{}, &mesh.FieldError{Field: "missedOnly", Reason: "cannot be given with failedOnly: leave out one of the two"}
+		}
+		selection = hooktaps.MissedBy(&e)
+		if b.To.IsZero() && !st.Unsent.ChosenAt.IsZero() {
+			to = st.Unsent.ChosenAt.Add(clockskew.Servers)
+		}
+	}
 	if !b.From.Before(to) {
 		return handler.Out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}
 	doc := jobs.Job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
 	selected := func(take func(jobs.Target) error) error {
 		for _, consumer := range e.Consumers {
-			err := hooktaps.EachWritten(ctx, s.Operator, consumer, b.From, to, hooktaps.SelectionOf(&e), func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
+			err := hooktaps.EachWritten(ctx, s.Operator, consumer, b.From, to, selection, func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
 			if err != nil {
 				return err
 			}
@@ -119,8 +133,10 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		}
 	}
 	withoutCopy := 0
-	if !b.FailedOnly {
+	if !b.FailedOnly && !b.MissedOnly {
 		doc.Period = &owedreplay.Period{Endpoint: e.ID, Since: b.From, Until: to}
+	}
+	if !b.FailedOnly {
 		if withoutCopy, err = hooktaps.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
 			return handler.Out{}, err
 		}
@@ -147,11 +163,28 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		body.Notes = append(body.Notes, notes...)
 		out.Body = body
 	case client.Job:
+		if err == nil && !b.FailedOnly {
+			s.noteResent(ctx, name, st.Unsent, b.From, to)
+		}
 		body.WithoutCopy = withoutCopy
 		body.Notes = append(body.Notes, notes...)
 		out.Body = body
 	}
 	return out, err
+}
+
+// noteResent ends the report of tenants' events that an endpoint has missed, if a job over [from, to) covers them.
+func (s *Handlers) noteResent(ctx context.Context, subscription string, u webhook.Unsent, from, to time.Time) {
+	if u.ChosenAt.IsZero() || from.After(u.TenantsSince) || to.Before(u.ChosenAt) {
+		return
+	}
+	err := s.EndpointStates.ChangeUnsent(ctx, subscription, endpoints.StateKey, func(u *webhook.Unsent) bool {
+		u.Resent = true
+		return true
+	})
+	if err != nil { // the job runs, and the report only stays
+		s.Mesh.Logger().Debug().Err(err).Str("subscription", subscription).Msg("cannot note that a webhook endpoint's missed events are resent")
+	}
 }
 
 // replayForTenant starts a tenant's replay. So that tenants cannot hold up operators' jobs, each gets one small job at

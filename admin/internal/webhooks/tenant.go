@@ -2,14 +2,12 @@ package webhooks
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
-	"jetmesh/webhook/catalog"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -23,29 +21,8 @@ func (s *Handlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint
 		if err := t.Restrict(e, old); err != nil {
 			return err
 		}
-		if err := s.checkOffered(ctx, e, old); err != nil {
-			return err
-		}
 	}
 	return endpoints.CheckReach(ctx, e, s.WebhookClient(), t != nil)
-}
-
-// checkOffered lets a tenant add only published event types that are in the catalog. A service publishes for other
-// services, so its events are private until an operator lists them there.
-func (s *Handlers) checkOffered(ctx context.Context, e, old *endpoints.Endpoint) error {
-	if !e.TakesTopics() {
-		return nil
-	}
-	offered, err := catalog.New(s.Mesh).List(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range e.Types {
-		if !slices.Contains(old.Types, name) && !slices.ContainsFunc(offered, func(t catalog.Type) bool { return t.Name == name }) {
-			return &mesh.FieldError{Field: "types", Reason: fmt.Sprintf("must be among `jetmesh webhooks types ls` to take published events, and %.80q is not", name)}
-		}
-	}
-	return nil
 }
 
 // visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.

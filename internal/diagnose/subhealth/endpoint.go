@@ -31,7 +31,7 @@ func EndpointOf(k webhook.Known) Endpoint {
 
 // Conditions returns what is wrong with the endpoint itself, the worst first.
 func (e Endpoint) Conditions(now time.Time) []Condition {
-	return Health{}.with(slices.Concat(e.obstacles(now), e.refillReports(), e.OwedReplay())...).Conditions
+	return Health{}.with(slices.Concat(e.obstacles(now), e.refillReports(), e.unsentReports(), e.OwedReplay())...).Conditions
 }
 
 // obstacles returns why the endpoint's events wait.

@@ -93,7 +93,7 @@ func createEndpoint(w *world) {
 	}
 	check(w.applyQueues())
 	e := must(w.admin(w.databases[0]).CreateWebhookEndpoint(call(), client.WebhookEndpointInput{
-		Name: "partner", Url: "http://" + partnerHost + "/", Consumers: []string{r.consumer()}, Secret: "the secret of a simulated partner",
+		Name: "partner", Url: "http://" + partnerHost + "/", Consumers: []string{r.consumer()}, AllTenants: true, Secret: "the secret of a simulated partner",
 		MaxRetries: maxAttempts, Ordered: w.settings["hook-ordered"] == "yes", RequestTimeoutSeconds: int(handlerTimeout.Seconds()),
 	}))
 	time.Sleep(time.Second)

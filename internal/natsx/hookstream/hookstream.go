@@ -18,6 +18,9 @@ const QueuePrefix = "hook_"
 // RouterPrefix begins the name of a tap that copies a consumer's events to the queues.
 const RouterPrefix = "webhook-router_"
 
+// CatalogPrefix, followed by an event type, is the key of the type's entry in the bucket of the endpoints.
+const CatalogPrefix = "type."
+
 // IsWebhooks reports whether a subscription is that of an endpoint, or a router.
 func IsWebhooks(subscription string) bool {
 	return strings.HasPrefix(subscription, QueuePrefix) || strings.HasPrefix(subscription, RouterPrefix)

@@ -420,6 +420,9 @@
     - "a refill cannot give a webhook endpoint all its events in order"
   note: "See [Refills](docs/operating/webhooks.md#refills)."
 - lines:
+    - "the events of tenants' webhook endpoints wait until an admin server has stored their types: start one"
+  note: "Start `jetmesh serve` with the role `admin` once. It lets each such endpoint keep the [types](docs/operating/webhooks.md#tenants) that it has received."
+- lines:
     - "a webhook endpoint has invalid settings, its events wait"
   note: "The field `error` names the setting. Correct it with `jetmesh webhooks update`."
 - lines:

@@ -54,7 +54,7 @@ jetmesh events skip --subscriber mail --status waiting --since 10m --reason "bad
 	"sagas flows":               `jetmesh sagas flows --state running`,
 	"webhooks ls":               `jetmesh webhooks ls`,
 	"webhooks show":             `jetmesh webhooks show acme`,
-	"webhooks create":           `jetmesh webhooks create --name acme --url https://acme.example/hooks --topic order.placed`,
+	"webhooks create":           `jetmesh webhooks create --name acme --url https://acme.example/hooks --topic order.placed --tenant acme`,
 	"webhooks deliveries":       `jetmesh webhooks deliveries acme --outcome failed`,
 	"webhooks replay-exhausted": `jetmesh webhooks replay-exhausted acme --since 3d`,
 	"webhooks resend": `jetmesh webhooks resend acme --since 3h --until 1h

@@ -107,7 +107,7 @@ func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
 	var replays []string // each has its own endpoint, because no process sends the replayed events
 	for range 3 {
-		id, _ := shop.createHook("--url http://127.0.0.1 --subscriber orders --tenant acme")
+		id, _ := shop.createHook("--url http://127.0.0.1 --subscriber orders --tenant acme --type order.created")
 		replays = append(replays, "webhooks resend "+id+" --since 1h --yes")
 	}
 	for _, o := range []*operatedMesh{shop, billing} {

@@ -69,16 +69,16 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return printOne(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
-			t.Header("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE", "STATE", "WAITING", "FAILING")
+			t.Header("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE", "STATE", "WAITING", "FAILING", "TENANT")
 			t.Piped("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE")
 			t.Terminal(operate.Whole("NAME"), idUnlessNamed(a.Value.Items, func(e client.WebhookEndpoint) string { return e.Name }), operate.Whole("STATE"),
 				operate.Cut("URL", 20).As("HOST"), operate.Cut("TYPES", 20).As("EVENT TYPES").Optional(1), operate.Whole("WAITING"), operate.Whole("FAILING"),
-				operate.Whole("FAILING SINCE").As("SINCE").Optional(2))
+				operate.Whole("FAILING SINCE").As("SINCE").Optional(2), operate.Cut("TENANT", 12).Optional(3))
 			for _, e := range a.Value.Items {
 				counts := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting})
 				name := operate.DualText{Terminal: cmp.Or(e.Name, e.Id), Piped: e.Name}
 				t.Row(e.Id, name, yesNo(e.Enabled), hostCell(&e), strings.Join(e.Consumers, " "), typesCell(&e), e.FailingSince, endpointState(&e),
-					quantity.Number(counts.Waiting), operate.Failing(counts.Exhausted, counts.Retrying))
+					quantity.Number(counts.Waiting), operate.Failing(counts.Exhausted, counts.Retrying), tenantCell(&e))
 			}
 		})
 	})
@@ -95,6 +95,13 @@ func typesCell(e *client.WebhookEndpoint) operate.DualText {
 		cell.Terminal = "all from " + strings.Join(e.Consumers, ", ")
 	}
 	return cell
+}
+
+func tenantCell(e *client.WebhookEndpoint) string {
+	if e.AllTenants {
+		return "(all)"
+	}
+	return e.Tenant
 }
 
 func endpointState(e *client.WebhookEndpoint) operate.DualText {

@@ -38,6 +38,8 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
 	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or of a prefix such as order.*; may be repeated")
 	flags.StringArrayVar(&f.topics, "topic", nil, "published event type that the endpoint gets, in place of --subscriber and --type; may be repeated")
+	flags.StringVar(&in.Tenant, "tenant", "", "only this tenant's events, of the types that are named or in the catalogue; cannot be changed once set")
+	flags.BoolVar(&in.AllTenants, "all-tenants", false, "the events of every tenant (default: only events without a tenant)")
 	flags.StringArrayVar(&f.headers, "header", nil, "extra request header, NAME=VALUE; may be repeated")
 	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
 	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
@@ -51,8 +53,9 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
 	flags.IntVar(&in.MaxRetries, "max-attempts", 0, "attempts, including the first (default 300: about a day; with --owner, as many as fit into 23 hours)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
-	settings.CommandLineOnly(cmd, "name", "url", "type", "topic", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
+	settings.CommandLineOnly(cmd, "name", "url", "type", "topic", "tenant", "all-tenants", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-attempts", "disable-after")
+	settings.CheckEmpty(cmd, "tenant")
 	completeValues(cmd, "signature-scheme", "sha256", "standard", "both")
 	completeValues(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
 	f.options.register(cmd)
@@ -86,6 +89,16 @@ func (f *endpointFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInpu
 			to.DisableAfterSeconds = max(int(f.disableAfter/time.Second), -1)
 			if f.disableAfter%time.Second != 0 {
 				errs = append(errs, errors.New("--disable-after must be whole seconds"))
+			}
+		},
+		"tenant": func() { to.Tenant = f.input.Tenant },
+		"all-tenants": func() {
+			to.AllTenants = true
+			if f.input.Tenant != "" {
+				errs = append(errs, errors.New("give --tenant or --all-tenants, not both"))
+			}
+			if !f.input.AllTenants {
+				errs = append(errs, errors.New("--all-tenants cannot be turned off: leave it out, or give --tenant"))
 			}
 		},
 		"topic": func() {
@@ -176,7 +189,7 @@ func newWebhooksCreate(s *settings.Settings) *cobra.Command {
 	var f endpointFlags
 	var secret secretFlag
 	var consumers []string
-	var owner, tenant string
+	var owner string
 	var ordered bool
 	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events that reach NATS from now on", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: `Create an endpoint for events that reach NATS from now on.
@@ -185,6 +198,8 @@ Requests are signed: give the receiver the secret that is printed. It is shown o
 
 With --topic the endpoint gets published events of those types, from every outbox.
 
+It gets a tenant's events only with --tenant or --all-tenants.
+
 With --owner the endpoint is the handler of a subscriber, for a service in any language. It also gets
 the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422, and otherwise retried.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
@@ -192,7 +207,7 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 		if f.input.Name == "" || f.input.Url == "" {
 			return settings.NewUsageError(errors.New("give --name and --url"))
 		}
-		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Tenant: tenant, Ordered: ordered}
+		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Ordered: ordered}
 		if len(f.topics) > 0 && len(consumers) == 0 {
 			e.Consumers = []string{endpoints.TopicsConsumer}
 		}
@@ -218,10 +233,9 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	})
 	cmd.Flags().StringArrayVar(&consumers, "subscriber", nil, "subscriber whose events the endpoint gets; may be repeated, and cannot be changed (default webhook)")
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this subscriber, instead of a tap; --name is then optional")
-	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
-	settings.CommandLineOnly(cmd, "subscriber", "owner", "tenant", "ordered")
-	settings.CheckEmpty(cmd, "owner", "tenant")
+	settings.CommandLineOnly(cmd, "subscriber", "owner", "ordered")
+	settings.CheckEmpty(cmd, "owner")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd

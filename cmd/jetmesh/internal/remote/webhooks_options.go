@@ -115,7 +115,21 @@ func readCredential(flag, path string) (string, error) {
 }
 
 func showWebhookOptions(t *operate.Table, e *client.WebhookEndpoint) {
-	t.Field("tenant", e.Tenant)
+	switch {
+	case e.AllTenants:
+		t.Field("tenants", "all")
+	case e.Tenant == "":
+		t.Field("tenants", "none chosen: only events without a tenant")
+	default:
+		t.Field("tenant", e.Tenant)
+		t.Field("allowed types", strings.Join(append(slices.Clone(e.NamedTypes), "those of the catalogue"), ", "))
+	}
+	if u := e.Unsent; u != nil && !u.Resent {
+		t.Field("missed tenants' events since", u.TenantsSince)
+	}
+	if u := e.Unsent; u != nil && !u.TypesSince.IsZero() {
+		t.Field("withheld types", strings.Join(u.Types, ", "))
+	}
 	for _, name := range slices.Sorted(maps.Keys(e.Match)) {
 		t.Field("match", name+"="+e.Match[name])
 	}

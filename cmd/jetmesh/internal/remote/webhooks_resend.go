@@ -21,6 +21,7 @@ type endpointRange struct {
 	act          actionFlags
 	bulk         bulkFlags
 	since, until operate.TimeFlag
+	missed       bool
 }
 
 // register adds the flags. when says which time of an event they mean.
@@ -34,15 +35,22 @@ func (r *endpointRange) register(cmd *cobra.Command, v verb, when string) {
 
 func newWebhooksResend(s *settings.Settings) *cobra.Command {
 	var r endpointRange
-	cmd := &cobra.Command{Use: "resend ID (EVENT... | --since TIME)", Short: "Send events to an endpoint again, also those that it has handled",
+	cmd := &cobra.Command{Use: "resend ID (EVENT... | --since TIME | --missed)", Short: "Send events to an endpoint again, also those that it has handled",
 		Args: settings.CheckArgs(cobra.MinimumNArgs(1)),
 		Long: `Send events to an endpoint again, also those that it has handled.
 
 Give the events' ids, or - to read them from stdin. With --since, a job sends all events of a time
-range. To send only the exhausted ones, use jetmesh webhooks replay-exhausted.`}
+range. To send only the exhausted ones, use jetmesh webhooks replay-exhausted.
+
+With --missed, it sends the tenants' events, of every outbox, that the endpoint did not get before it
+had --tenant or --all-tenants.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		byRange := !r.since.Time.IsZero() || !r.until.Time.IsZero() || r.bulk != bulkFlags{}
 		switch {
+		case r.missed && (len(args) > 1 || !r.since.Time.IsZero() || !r.until.Time.IsZero()):
+			return settings.NewUsageError(errors.New("--missed knows its events: give neither ids nor a time range"))
+		case r.missed:
+			return r.resendMissed(c, args[0])
 		case len(args) == 1 && !byRange:
 			return settings.NewUsageError(errors.New("give --since, such as 24h, or at least one event id, or - for stdin"))
 		case len(args) == 1:
@@ -54,7 +62,27 @@ range. To send only the exhausted ones, use jetmesh webhooks replay-exhausted.`}
 	})
 	r.register(cmd, verbResend, "written")
 	r.bulk.registerAllOutboxes(cmd)
+	cmd.Flags().BoolVar(&r.missed, "missed", false, "the events that it did not get before its tenants were chosen")
+	settings.CommandLineOnly(cmd, "missed")
 	return cmd
+}
+
+func (r *endpointRange) resendMissed(c *adminCall, endpoint string) error {
+	ids, err := c.ids(endpointResource, []string{endpoint})
+	if err != nil {
+		return err
+	}
+	e, err := c.GetWebhookEndpoint(c.ctx, ids[0])
+	if err != nil {
+		return err
+	}
+	if e.Unsent == nil || e.Unsent.TenantsSince.IsZero() {
+		c.printHint("The endpoint has missed no tenant's events.")
+		return nil
+	}
+	r.since.Time = e.Unsent.TenantsSince
+	r.bulk.allOutboxes = true
+	return r.run(c, ids[0], verbResend)
 }
 
 // newWebhooksReplayExhausted has no --all-outboxes, because dead letters belong to the whole mesh.
@@ -79,10 +107,13 @@ func (r *endpointRange) run(c *adminCall, endpoint string, v verb) error {
 	if err := r.act.prepare(1); err != nil {
 		return err
 	}
-	body := client.WebhookReplay{From: r.since.Time, To: r.until.Time, FailedOnly: v == verbReplay, Reason: r.act.reason, PerSecond: r.bulk.perSecond}
+	body := client.WebhookReplay{From: r.since.Time, To: r.until.Time, FailedOnly: v == verbReplay, MissedOnly: r.missed, Reason: r.act.reason, PerSecond: r.bulk.perSecond}
 	times := "--since " + body.From.Format(time.RFC3339Nano) + " "
 	if !body.To.IsZero() {
 		times += "--until " + body.To.Format(time.RFC3339Nano) + " "
+	}
+	if r.missed {
+		times = ""
 	}
 	return c.runBatch(eventResource, v, batch{
 		repeatFlags: times,

@@ -10,7 +10,7 @@ import { FormDialog, Pick, Text } from '../../parts/form';
 import { go, link } from '../../router';
 import { second, span } from '../../time';
 import { count } from '../../words';
-import type { Endpoint } from './endpoints';
+import { type Endpoint, hasMissed } from './endpoints';
 import { newSecret, SecretField } from './secret';
 
 const base = '/api/v1/admin/outbox/webhook-endpoints/{id}';
@@ -61,13 +61,15 @@ export function replay(target: Target): void {
   show(<Replay {...target} />);
 }
 
-function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
+function Replay({ endpoint, again }: Target): JSX.Element {
+  const { id, name } = endpoint;
+  const missedSince = hasMissed(endpoint) ? endpoint.unsent?.tenantsSince : undefined;
   const [opened] = useState(() => Date.now()); // a repeated request must be the same
-  const [which, setWhich] = useState('failed');
+  const [which, setWhich] = useState(missedSince ? 'missed' : 'failed');
   const [seconds, setSeconds] = useState('86400');
   const verb = which === 'failed' ? 'Replay' : 'Resend';
   const send = async (key: string) => {
-    const body = { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
+    const body = which === 'missed' && missedSince ? { from: missedSince, missedOnly: true } : { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
     const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body, ...everywhere() }));
     const but = job.otherOutboxes ? `, but none of ${job.otherOutboxes.join(', ')}` : '';
     const leftOut = job.withoutCopy ? `. Left out: ${count(job.withoutCopy, 'published event')} without a copy for endpoints` : '';
@@ -76,8 +78,8 @@ function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
   };
   return (
     <FormDialog title={`${verb} events to ${name}`} text="Other endpoints and handlers are not affected." button={`${verb} events`} send={send}>
-      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[['failed', 'Replay the exhausted'], ['all', 'Resend all, including delivered']]} />
-      <Pick name="from" label="From the last" value={seconds} change={setSeconds} choices={[3600, 28_800, 86_400, 604_800].map((s) => [String(s), span(s * second)])} />
+      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[...(missedSince ? [['missed', 'Send those missed before tenants were chosen'] as const] : []), ['failed', 'Replay the exhausted'], ['all', 'Resend all, including delivered']]} />
+      {which !== 'missed' && <Pick name="from" label="From the last" value={seconds} change={setSeconds} choices={[3600, 28_800, 86_400, 604_800].map((s) => [String(s), span(s * second)])} />}
     </FormDialog>
   );
 }

@@ -22,7 +22,7 @@ import { LastHour } from '../subscriptions/pane';
 import { disable, enable, remove, replay, rotate } from './acts';
 import { type Attempt, Deliveries } from './deliveries';
 import { Answer, Delivery } from './delivery';
-import { conditionOf, type Endpoint, gaveUp, topicsConsumer } from './endpoints';
+import { conditionOf, type Endpoint, gaveUp, hasMissed, topicsConsumer } from './endpoints';
 import { edit } from './form';
 
 const right = 'outbox:webhook-endpoint:update';
@@ -105,6 +105,7 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
   const [answer, setAnswer] = useState<Attempt>();
   const target = { endpoint, etag, again };
   const not = endpoint.configured && configured;
+  const undecided = Boolean(endpoint.unsent?.tenantsSince && !endpoint.unsent.chosenAt);
   const press = async () => {
     setAnswer(await ping(endpoint.id, endpoint.name));
     again();
@@ -112,7 +113,9 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
   return (
     <div class="stack-s">
       <div class="btns">
-        <ActButton icon="ping" main={!gaveUp(endpoint)} permission={right} not={not} onClick={() => void press()}>Send ping</ActButton>
+        {undecided && <ActButton main permission={right} onClick={() => edit(endpoint, etag, again)}>Choose tenants…</ActButton>}
+        {hasMissed(endpoint) && <ActButton main permission={right} onClick={() => replay(target)}>Send missed events…</ActButton>}
+        <ActButton icon="ping" main={!gaveUp(endpoint) && !undecided && !hasMissed(endpoint)} permission={right} not={not} onClick={() => void press()}>Send ping</ActButton>
         {endpoint.enabled
           ? <ActButton permission={right} onClick={() => disable(target)}>Disable…</ActButton>
           : <ActButton main={gaveUp(endpoint)} permission={right} onClick={() => enable(target)}>Enable…</ActButton>}
@@ -147,7 +150,8 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
     ['URL', e.url],
     ['Event types', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} from ${e.consumers.map((c) => (c === topicsConsumer ? 'topics' : c)).join(', ')}`],
     ['Subscriber', e.owner],
-    ['Tenant', e.tenant],
+    e.tenant ? ['Tenant', e.tenant] : ['Tenants', e.allTenants ? 'all' : 'none chosen: only events without a tenant'],
+    ['Allowed types', e.tenant && [...e.namedTypes ?? [], 'those of the catalogue'].join(', ')],
     ['Header filter', Object.entries(e.match ?? {}).map(([name, value]) => `${name}=${value}`).join(', ')],
     ['Delivery', [e.ordered && 'ordered by aggregate', (e.batchSize ?? 1) > 1 && `batches of up to ${e.batchSize ?? 1}`].filter(Boolean).join(', ')],
     ['Transformation', e.transform && <span class="mono">{e.transform}</span>],

@@ -25,6 +25,11 @@ export function gaveUp(e: Endpoint): boolean {
   return !e.enabled && e.enabledChangedBy === 'jetmesh';
 }
 
+/** Its tenants are chosen, and it has yet to get their events from before. */
+export function hasMissed(e: Endpoint): boolean {
+  return Boolean(e.unsent?.tenantsSince && e.unsent.chosenAt && !e.unsent.resent);
+}
+
 export function conditionOf(e: Endpoint): Look {
   return lookOf(e.health);
 }

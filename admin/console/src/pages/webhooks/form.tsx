@@ -12,7 +12,8 @@ import { useTopicNames } from '../../parts/subscriptions';
 import { go, link } from '../../router';
 import { may } from '../../session';
 import { list, number } from '../../words';
-import { type Endpoint, topicsConsumer } from './endpoints';
+import { replay } from './acts';
+import { type Endpoint, hasMissed, topicsConsumer } from './endpoints';
 import { newSecret, SecretField } from './secret';
 
 type Input = Schemas['WebhookEndpointInput'];
@@ -21,7 +22,7 @@ const base = '/api/v1/admin/outbox/webhook-endpoints';
 
 /** Fields that are typed; they become what the API takes when the form is sent. */
 const start = {
-  name: '', url: '', secret: '', source: 'written', eventTypes: '', consumers: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
+  name: '', url: '', secret: '', source: 'written', eventTypes: '', consumers: '', tenants: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
   retryClientErrors: true, requestTimeoutSeconds: '', concurrency: '', ratePerSecond: '', maxRetries: '', disableAfterSeconds: '',
 };
 
@@ -32,7 +33,7 @@ const numbers = ['successStatusMin', 'successStatusMax', 'requestTimeoutSeconds'
 function valuesOf(e: Endpoint): Values {
   const text = (n: number | undefined) => (n ? String(n) : '');
   return {
-    ...start, name: e.name, url: e.url, source: e.consumers.join() === topicsConsumer ? 'published' : 'written', eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), tenant: e.tenant ?? '', signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
+    ...start, name: e.name, url: e.url, source: e.consumers.join() === topicsConsumer ? 'published' : 'written', eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), tenants: e.tenant ? 'one' : e.allTenants ? 'all' : '', tenant: e.tenant ?? '', signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
     method: e.method ?? '', contentType: e.contentType ?? '', headers: Object.entries(e.headers ?? {}).map(([k, v]) => `${k}: ${v}`).join('\n'), retryClientErrors: e.retryClientErrors ?? true,
     ...Object.fromEntries(numbers.map((n) => [n, text(e[n])])),
   };
@@ -58,7 +59,7 @@ function inputOf(v: Values): Input {
     ...(v.secret && v.signingEnabled ? { secret: v.secret } : {}), ...(consumersOf(v).length ? { consumers: consumersOf(v) } : {}), ...(words(v.eventTypes).length ? { eventTypes: words(v.eventTypes) } : {}),
     ...(v.signatureScheme ? { signatureScheme: v.signatureScheme as NonNullable<Input['signatureScheme']> } : {}), ...(v.method ? { method: v.method as NonNullable<Input['method']> } : {}),
     ...(v.contentType.trim() ? { contentType: v.contentType.trim() } : {}), ...(pairs.length ? { headers: Object.fromEntries(pairs) as Record<string, string> } : {}),
-    ...(v.tenant.trim() ? { tenant: v.tenant.trim() } : {}), ...(Object.fromEntries(given) as Partial<Input>),
+    ...(v.tenants === 'one' ? { tenant: v.tenant.trim() } : {}), ...(v.tenants === 'all' ? { allTenants: true } : {}), ...(Object.fromEntries(given) as Partial<Input>),
   };
 }
 
@@ -79,6 +80,16 @@ function useConsumers(wanted: boolean): string[] {
 }
 
 const sources = [['written', 'Written for subscribers'], ['published', 'Published to topics']] as const;
+
+const tenantChoices = [['', 'Only events without a tenant'], ['one', 'One tenant'], ['all', 'All tenants']] as const;
+
+const tenantHints: Record<string, string> = {
+  '': 'If an event has a tenant, it is not sent, and the endpoint needs attention.',
+  one: 'For an endpoint of a customer.',
+  all: 'The receiver sees the events of every customer.',
+};
+
+const namedHint = 'Comma-separated. The tenant gets the types that you name. A prefix such as order.* matches only types in the catalogue.';
 
 const mostOffered = 12;
 
@@ -109,11 +120,13 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
   const send = async (key: string) => {
     const body = inputOf(v);
     if (endpoint) {
-      await ask(api.PUT(`${base}/{id}`, { params: { path: { id: endpoint.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }));
-      say({ text: `Saved ${body.name}` });
+      const saved = await ask(api.PUT(`${base}/{id}`, { params: { path: { id: endpoint.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }));
+      const missed = hasMissed(saved) && !hasMissed(endpoint);
+      say({ text: `Saved ${body.name}`, ...(missed && { then: { word: 'Send missed events', go: () => replay({ endpoint: saved, etag: undefined, again }) } }) });
     } else {
       const made = await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
-      say({ text: `Created ${made.name}. It receives events from now on`, then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
+      const warnings = made.warnings?.join('. Warning: ');
+      say({ text: `Created ${made.name}. ${warnings ? `Warning: ${warnings}` : 'It receives events from now on'}`, then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
       go(link('webhooks', made.id));
     }
     again();
@@ -127,14 +140,15 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
         name="consumers" label="Subscribers" value={v.consumers} change={put('consumers')} placeholder="webhook" readOnly={endpoint !== undefined}
         hint={endpoint ? 'Cannot be changed. Create another endpoint for other subscribers.' : `Comma-separated. Cannot be changed later.${known.length ? ` Available: ${list(known)}.` : ''}`}
       />}
+      {!endpoint?.tenant && !endpoint?.owner && <Pick name="allTenants" label="Tenants" value={v.tenants} change={put('tenants')} choices={tenantChoices.slice(endpoint?.allTenants ? 1 : 0)} hint={tenantHints[v.tenants]} />}
+      {v.tenants === 'one' && <Text name="tenant" label="Tenant" value={v.tenant} change={put('tenant')} readOnly={Boolean(endpoint?.tenant)} hint="The value of the header tenant. Cannot be changed later." />}
       {consumersOf(v).includes(topicsConsumer)
         ? <TopicsField value={v.eventTypes} change={put('eventTypes')} />
-        : <Text name="eventTypes" label="Event types" value={v.eventTypes} change={put('eventTypes')} placeholder="All" hint="Comma-separated, such as order.created or order.*" />}
+        : <Text name="eventTypes" label="Event types" value={v.eventTypes} change={put('eventTypes')} placeholder={v.tenants === 'one' ? 'All in the catalogue' : 'All'} hint={v.tenants === 'one' ? namedHint : 'Comma-separated, such as order.created or order.*'} />}
       {!endpoint && v.signingEnabled && <SecretField value={v.secret} change={put('secret')} />}
       <details class="more-settings">
         <summary>Advanced settings</summary>
         <div class="stack">
-          <Text name="tenant" label="Tenant" value={v.tenant} change={put('tenant')} placeholder="All" readOnly={endpoint !== undefined} hint="Sends only events whose tenant header has this value. Cannot be changed later." />
           <Check label="Sign requests" value={v.signingEnabled} change={put('signingEnabled')} hint="Lets the receiver verify that requests come from you." />
           {endpoint && !endpoint.signingEnabled && v.signingEnabled && <SecretField value={v.secret} change={put('secret')} />}
           <div class="cols cols-2">

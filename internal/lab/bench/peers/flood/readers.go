@@ -103,7 +103,7 @@ func (r *run) startWebhooks(ctx context.Context, m *mesh.Mesh) error {
 	registry := endpoints.NewRegistry(m)
 	for _, tenant := range tenants {
 		e := endpoints.Endpoint{
-			Name: tenant, Consumers: []string{consumer},
+			Name: tenant, Consumers: []string{consumer}, Types: []string{topic.Type},
 			Settings: webhook.Endpoint{URL: receiver.URL, Concurrency: handlers, Secrets: []webhook.Secret{{Value: "the secret of a benchmark's tenant"}}},
 		}
 		if r.fair {
