@@ -2,57 +2,61 @@ package consume
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 )
 
 // A free connection of a [poolShare] goes to the waiting party that has lately held connections for the least time.
-// Each subscriber is a party, and its failing tenants are another. Its slots have already put its tenants in turn.
+// Each subscriber is a party, and its slow tenants are another, whether their calls fail or not. Its slots have already
+// put its tenants in turn.
 //
 // No call is interrupted, so three bounds keep room for the parties that come later:
 //
 //   - Failing tenants together get half of the share. An abandoned call may never end, so it counts only against its tenant.
 //   - Parties that are not known to be quick together leave one connection to a subscriber that is. Slow ones also leave
-//     it to a subscriber that has had no call yet.
-//   - While a subscriber has no connection but those of its failing tenants, the last one goes to no party that has one,
+//     it to a subscriber that is untried.
+//   - While a subscriber has no connection but those of its slow tenants, the last one goes to no party that has one,
 //     nor to a subscriber that has all others.
 
 const (
-	// slowTurn is the length from which a call makes its party slow. It also bounds how far a party falls behind in the
-	// queue, so a hang that has ended costs no long wait.
+	// slowTurn is the length from which a call without a tenant makes its subscriber slow. It also bounds how far a party
+	// falls behind in the queue, so a hang that has ended costs no long wait.
 	slowTurn = 5 * time.Second
 	// slowMemory times its length is how long a slow call is remembered. A handler may call out for only some events.
 	slowMemory = 10
+	// fullTrust is how many tenants in a row must turn slow to make their subscriber untried. The cause may then be one
+	// that all its tenants share.
+	fullTrust = 2
 )
 
 // A party has one place in the queue of a [poolShare].
 type party struct {
-	used      time.Duration // the time for which it has held connections, on the share's clock
-	held      int
-	quick     bool                  // it has ended a quick call since all of slowUntil
-	wasQuick  bool                  // at any time
-	slowUntil map[*tenant]time.Time // by the tenant of the slow call, which may be nil
+	used time.Duration // the time for which it has held connections, on the share's clock
+	held int
 }
 
-func (p *party) isUntried() bool { return !p.quick && len(p.slowUntil) == 0 }
+// A slowness remembers slow calls. It changes only under the mutex of the shares, or by a reset.
+type slowness struct{ until atomic.Pointer[time.Time] }
 
-func (p *party) forgetSlowCalls(now time.Time) {
-	maps.DeleteFunc(p.slowUntil, func(_ *tenant, until time.Time) bool { return !now.Before(until) })
+func (s *slowness) lasts() bool {
+	until := s.until.Load()
+	return until != nil && time.Now().Before(*until)
 }
 
-// forgetFailing forgets the slow calls of the tenants that have turned out to be failing, and so have left the party.
-func (p *party) forgetFailing(now time.Time) {
-	known := len(p.slowUntil)
-	maps.DeleteFunc(p.slowUntil, func(t *tenant, until time.Time) bool { return t != nil && t.failing.Load() && now.Before(until) })
-	if len(p.slowUntil) < known {
-		p.forgetSlowCalls(now)
-		p.quick = p.wasQuick && len(p.slowUntil) == 0
+func (s *slowness) note(took time.Duration) {
+	until := time.Now().Add(slowMemory * took)
+	if known := s.until.Load(); known == nil || until.After(*known) {
+		s.until.Store(&until)
 	}
 }
 
-// A caller is the delivery that asks for a turn. It is zero for a batch or a guest.
+func (s *slowness) reset() { s.until.Store(nil) }
+
+func (m *shareMember) isQuick() bool   { return m.trust > 0 }
+func (m *shareMember) isUntried() bool { return m.trust == 0 && m.slowness.until.Load() == nil }
+
+// A caller is the delivery that asks for a turn. It is zero for a batch or a guest, and has no tenant without FairBy.
 type caller struct {
 	tenant    *tenant
 	abandoned *atomic.Bool
@@ -69,18 +73,20 @@ type shareTurn struct {
 
 func (t *shareTurn) isFailing() bool { return t.tenant != nil && t.tenant.failing.Load() }
 
-// party may change during a turn, because the tenant's other calls end.
+// isApart may change during a turn, by the length of this call or of the tenant's others.
+func (t *shareTurn) isApart() bool {
+	return t.isFailing() || t.tenant != nil && t.tenant.slowness.lasts()
+}
+
 func (t *shareTurn) party() *party {
-	if t.isFailing() {
-		return &t.member.failing
+	if t.isApart() {
+		return &t.member.slow
 	}
 	return &t.member.others
 }
 
-func (t *shareTurn) mayBeSlow() bool { return t.member.guest || t.isFailing() || !t.party().quick }
-func (t *shareTurn) isUntried() bool {
-	return !t.member.guest && !t.isFailing() && t.party().isUntried()
-}
+func (t *shareTurn) mayBeSlow() bool { return t.member.guest || t.isApart() || !t.member.isQuick() }
+func (t *shareTurn) isUntried() bool { return !t.member.guest && !t.isApart() && t.member.isUntried() }
 
 // await waits for a turn. It returns nil if ctx ends first.
 func (m *shareMember) await(ctx context.Context, c caller) *shareTurn {
@@ -134,10 +140,10 @@ func (t *shareTurn) endLocked() {
 		return
 	}
 	t.chargeLocked(now)
-	party := t.party()
-	party.forgetSlowCalls(now)
-	party.quick = len(party.slowUntil) == 0
-	party.wasQuick = party.wasQuick || party.quick
+	if m := t.member; !t.isApart() && !m.slowness.lasts() {
+		m.slowness.reset()
+		m.trust = fullTrust
+	}
 }
 
 // chargeLocked adds the time since the last charge to the turn's party.
@@ -145,16 +151,20 @@ func (t *shareTurn) chargeLocked(now time.Time) {
 	if t.began.IsZero() {
 		return
 	}
-	party, took := t.party(), now.Sub(t.began)
-	party.used = min(party.used+now.Sub(t.charged), t.member.share.clock+slowTurn)
-	t.charged = now
-	if until := now.Add(slowMemory * took); took >= slowTurn && until.After(party.slowUntil[t.tenant]) {
-		if party.slowUntil == nil {
-			party.slowUntil = map[*tenant]time.Time{}
+	m := t.member
+	switch took := now.Sub(t.began); {
+	case t.tenant == nil && took >= slowTurn:
+		m.slowness.note(took)
+		m.trust = 0
+	case t.tenant != nil && took >= slowCall:
+		if !t.isApart() && t.charged.Sub(t.began) < slowCall {
+			m.trust = max(m.trust-1, 0)
 		}
-		party.slowUntil[t.tenant] = until
-		party.quick = false
+		t.tenant.slowness.note(took)
 	}
+	party := t.party()
+	party.used = min(party.used+now.Sub(t.charged), m.share.clock+slowTurn)
+	t.charged = now
 }
 
 // grantLocked hands out the free connections.
@@ -162,9 +172,6 @@ func (p *poolShare) grantLocked() {
 	now := time.Now()
 	for _, t := range p.running {
 		t.chargeLocked(now)
-	}
-	for _, m := range p.members {
-		m.others.forgetFailing(now)
 	}
 	for t := p.nextLocked(); t != nil; t = p.nextLocked() {
 		t.party().used = p.placeOf(t.party())
@@ -223,7 +230,7 @@ type shareUse struct {
 func (p *poolShare) countLocked() shareUse {
 	use := shareUse{size: p.sizeLocked(), held: len(p.running), abandoned: map[*tenant]int{}}
 	for _, m := range p.members {
-		m.failing.held = 0
+		m.slow.held = 0
 		m.others.held = 0
 	}
 	for _, t := range p.running {
@@ -244,8 +251,8 @@ func (p *poolShare) countLocked() shareUse {
 		use.competitors++
 		if m.others.held == 0 {
 			use.anyHasNone = true
-			use.anyIsQuick = use.anyIsQuick || m.others.quick
-			use.anyIsUntried = use.anyIsUntried || m.others.isUntried()
+			use.anyIsQuick = use.anyIsQuick || m.isQuick()
+			use.anyIsUntried = use.anyIsUntried || m.isUntried()
 		}
 	}
 	return use
@@ -253,14 +260,15 @@ func (p *poolShare) countLocked() shareUse {
 
 // admits applies the three bounds.
 func (u shareUse) admits(t *shareTurn) bool {
-	allButOne := max(u.size-1, 1)
+	allButOne, isAlone := max(u.size-1, 1), u.competitors == 1 && t.member.competes()
 	switch {
 	case t.isFailing() && u.failing+u.abandoned[t.tenant] >= max(u.size/2, 1):
 		return false
+	case isAlone && t.member.slots > 0: // each slot has a connection, so only a free slot helps a quick tenant
+		return true
 	case t.mayBeSlow() && u.slow >= allButOne && (u.anyIsQuick || u.anyIsUntried && !t.isUntried()):
 		return false
 	case u.held == u.size-1 && u.anyHasNone:
-		isAlone := u.competitors == 1 && t.member.competes()
 		return t.party().held == 0 && (isAlone || t.member.held() < allButOne)
 	}
 	return true

@@ -20,8 +20,8 @@ type modelPool struct {
 	size      int
 	calls     []*modelCall
 	slowCalls []slowModelCall
-	wasQuick  map[*shareMember]bool
 	quick     map[*shareMember]bool
+	turned    map[*shareMember]int // tenants that have turned slow since its last quick call
 	used      map[*shareMember]time.Duration
 }
 
@@ -36,25 +36,19 @@ type slowModelCall struct {
 	until time.Time
 }
 
-func (p *modelPool) remembersSlowCall(m *shareMember) bool {
-	return slices.ContainsFunc(p.slowCalls, func(c slowModelCall) bool { return c.member == m && time.Now().Before(c.until) })
+// remembersSlowCall asks about a tenant, or with nil about the subscriber.
+func (p *modelPool) remembersSlowCall(m *shareMember, t *tenant) bool {
+	return slices.ContainsFunc(p.slowCalls, func(c slowModelCall) bool { return c.member == m && c.tenant == t && time.Now().Before(c.until) })
 }
 
-// excuseFailing takes the slow calls of failing tenants off their subscribers' account.
-func (p *modelPool) excuseFailing() {
-	all := slices.Clone(p.slowCalls)
-	p.slowCalls = slices.DeleteFunc(p.slowCalls, slowModelCall.isFailing)
-	for _, c := range all {
-		if c.isFailing() && time.Now().Before(c.until) {
-			p.quick[c.member] = p.wasQuick[c.member] && !p.remembersSlowCall(c.member)
-		}
-	}
+func (p *modelPool) hasSlowTenant(c *modelCall) bool {
+	return c.isFailing() || c.tenant != nil && p.remembersSlowCall(c.member, c.tenant)
 }
 
 func newModelPool(t *testing.T, connections, subscribers int) *modelPool {
 	p := &modelPool{
 		T: t, share: &poolShare{pool: new(int), connections: connections}, size: max(connections*3/4, 1),
-		wasQuick: map[*shareMember]bool{}, quick: map[*shareMember]bool{}, used: map[*shareMember]time.Duration{},
+		turned: map[*shareMember]int{}, quick: map[*shareMember]bool{}, used: map[*shareMember]time.Duration{},
 	}
 	for n := range subscribers {
 		p.share.members = append(p.share.members, &shareMember{share: p.share, name: fmt.Sprint("s", n)})
@@ -82,15 +76,14 @@ func (p *modelPool) running(matches func(*modelCall) bool) int {
 }
 
 func (p *modelPool) isQuick(m *shareMember) bool {
-	return !m.guest && p.quick[m]
+	return !m.guest && p.quick[m] && p.turned[m] < 2
 }
-func (p *modelPool) isSlow(c *modelCall) bool { return c.isFailing() || !p.isQuick(c.member) }
+func (p *modelPool) isSlow(c *modelCall) bool { return p.hasSlowTenant(c) || !p.isQuick(c.member) }
 func anyCall(*modelCall) bool                 { return true }
 
 // change checks the promises of the manual after a step.
 func (p *modelPool) change(step func()) {
 	p.share.change(step)
-	p.excuseFailing()
 	var granted []*modelCall
 	for _, c := range p.calls {
 		if c.started.IsZero() && slices.Contains(p.share.running, c.shareTurn) {
@@ -128,18 +121,24 @@ func (p *modelPool) change(step func()) {
 // endCalls ends the calls whose time is over.
 func (p *modelPool) endCalls() {
 	for _, c := range p.calls {
-		if took := time.Since(c.started); !c.started.IsZero() && !c.isFailing() && took >= 5*time.Second {
-			p.slowCalls = append(p.slowCalls, slowModelCall{c, time.Now().Add(10 * took)})
-			p.quick[c.member] = false
+		took := time.Since(c.started)
+		if c.started.IsZero() || took < time.Second || c.tenant == nil && took < 5*time.Second {
+			continue
 		}
+		if c.tenant == nil {
+			p.quick[c.member] = false
+		} else if !p.hasSlowTenant(c) {
+			p.turned[c.member]++
+		}
+		p.slowCalls = append(p.slowCalls, slowModelCall{c, time.Now().Add(10 * took)})
 	}
 	p.change(func() {})
 	for _, c := range slices.Clone(p.calls) {
 		if !c.started.IsZero() && time.Since(c.started) >= c.length {
 			p.used[c.member] += c.length
-			if !c.isFailing() {
-				p.quick[c.member] = !p.remembersSlowCall(c.member)
-				p.wasQuick[c.member] = p.wasQuick[c.member] || p.quick[c.member]
+			if !p.hasSlowTenant(c) && !p.remembersSlowCall(c.member, nil) {
+				p.quick[c.member] = true
+				p.turned[c.member] = 0
 			}
 			removeFirst(&p.calls, c)
 			p.change(c.endLocked)
@@ -157,7 +156,7 @@ func TestRandomCallsKeepThePromisesOfThePool(t *testing.T) {
 }
 
 func playPools(t *testing.T, random *rand.Rand) {
-	lengths := []time.Duration{0, time.Second, 2 * time.Second, 7 * time.Second, 30 * time.Second}
+	lengths := []time.Duration{0, 0, time.Second, 2 * time.Second, 7 * time.Second, 30 * time.Second}
 	var pools []*modelPool
 	tenants := map[*shareMember][]*tenant{}
 	for range 3 {
@@ -271,12 +270,25 @@ func TestLoneSubscribersHealthyTenantGetsTheLastConnection(t *testing.T) {
 	}
 }
 
-func TestHangOfATenantThatTurnsOutToFailDoesNotKeepItsSubscriberSlow(t *testing.T) {
+func TestLoneSubscribersSlowTenantFillsItsSlots(t *testing.T) {
 	t.Parallel()
-	for _, fails := range []bool{true, false} {
+	p := newModelPool(t, 4, 0)
+	_, m := runnerOn(p.share, "a")
+	slow := new(tenant)
+	slow.slowness.note(time.Hour)
+	for n := range 3 {
+		if _, granted := p.askAtOnce(m, slow); !granted {
+			t.Errorf("call %d waits beside a connection that no other slot can use", n)
+		}
+	}
+}
+
+func TestOneSlowTenantLeavesItsSubscriberQuickButSeveralDoNot(t *testing.T) {
+	t.Parallel()
+	for _, slowTenants := range []int{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newModelPool(t, 4, 2)
-			m, rival, hanging := p.share.members[0], p.share.members[1], new(tenant)
+			m, rival := p.share.members[0], p.share.members[1]
 			guest := &shareMember{share: p.share, guest: true}
 			p.share.members = append(p.share.members, guest)
 			call := func(m *shareMember, t *tenant, length time.Duration) {
@@ -287,12 +299,13 @@ func TestHangOfATenantThatTurnsOutToFailDoesNotKeepItsSubscriberSlow(t *testing.
 			}
 			call(rival, nil, 0)
 			call(m, new(tenant), 0)
-			call(m, hanging, 30*time.Second)
-			hanging.failing.Store(fails)
+			for range slowTenants {
+				call(m, new(tenant), 30*time.Second)
+			}
 			p.askAtOnce(guest, nil)
 			p.askAtOnce(guest, nil)
-			if _, granted := p.askAtOnce(m, new(tenant)); granted != fails {
-				t.Errorf("the slow tenant fails: %t, but another tenant gets the connection for quick calls: %t", fails, granted)
+			if _, granted := p.askAtOnce(m, new(tenant)); granted != (slowTenants == 1) {
+				t.Errorf("after %d slow tenants, another gets the connection for quick calls: %t", slowTenants, granted)
 			}
 		})
 	}

@@ -38,9 +38,12 @@ type shareMember struct {
 	slots  int       // how many calls it can have, if the share has set that
 	fullAt time.Time // when a call last ended while all slots had a turn
 
-	turns           int // that wait or run
-	waiting         []*shareTurn
-	failing, others party // the calls of its failing tenants, and the rest
+	turns        int // that wait or run
+	waiting      []*shareTurn
+	slow, others party // the calls of its slow or failing tenants, and the rest
+
+	trust    int      // that the next call of others is quick; see fullTrust
+	slowness slowness // of its calls without a tenant
 }
 
 // shares belongs to the process, because several meshes may use one pool. Its mutex guards all shares and members.
@@ -130,7 +133,7 @@ func (m *shareMember) competes() bool { return m.reserved == 0 && !m.left && !m.
 func (m *shareMember) competesWith(other *shareMember) bool { return other != m && other.competes() }
 
 // held is as of the last [poolShare.countLocked].
-func (m *shareMember) held() int { return m.failing.held + m.others.held }
+func (m *shareMember) held() int { return m.slow.held + m.others.held }
 
 func (p *poolShare) sizeLocked() int { return threeQuarters(p.connections - p.reserved) }
 
@@ -161,10 +164,14 @@ func (s *Subscription) reviewShares() {
 
 // gated returns the database from which a delivery gets its connection, or nil if its handler needs none.
 func (s *Subscription) gated(r Route, c caller) sibling.Database {
-	if m := s.members[r]; m != nil {
-		return gatedDatabase{s.Databases[r], m, c}
+	m := s.members[r]
+	if m == nil {
+		return s.Databases[r]
 	}
-	return s.Databases[r]
+	if s.FairBy == "" {
+		c.tenant = nil
+	}
+	return gatedDatabase{s.Databases[r], m, c}
 }
 
 // A gatedDatabase gives out connections within a [poolShare].

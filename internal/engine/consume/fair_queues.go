@@ -33,6 +33,7 @@ type tenant struct {
 	slowFailures     int  // in a row
 	failedAt         time.Time
 	failing          atomic.Bool // isFailing, for a [poolShare], which lacks the slots' mutex
+	slowness         slowness    // of its calls that held a connection of a [poolShare]
 }
 
 // maxTenantName bounds memory. As in the relay, tenants whose names begin with the same bytes share a queue.

@@ -203,6 +203,9 @@ func (s *slots) noteResult(d *delivery, failed bool) {
 		s.shares.failing += t.slots
 	}
 	if wasFailing := t.failing.Swap(t.isFailing()); wasFailing != t.isFailing() {
+		if wasFailing {
+			t.slowness.reset() // it has recovered
+		}
 		s.r.sub.reviewShares()
 	}
 	s.checkSurplusLocked(t)
@@ -217,7 +220,7 @@ func (s *slots) reviewTenants(handlers context.Context, deliveries []*delivery, 
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.waiting.byName, func(_ string, t *tenant) bool {
 		t.hasSlowCall = t.abandoned > 0
-		return t.waiting()+t.running() == 0 && (t.slowFailures == 0 || now.Sub(t.failedAt) > tenantMemory)
+		return t.waiting()+t.running() == 0 && !t.slowness.lasts() && (t.slowFailures == 0 || now.Sub(t.failedAt) > tenantMemory)
 	})
 	for _, d := range deliveries {
 		if limit := d.deadline.Load(); d.share.inSlot && limit != 0 && now.Sub(d.runBegan(limit)) >= slowCall {
