@@ -170,7 +170,7 @@ func TestKeyOfAnotherTenantsErasedEventIsTaken(t *testing.T) {
 		t.Errorf("Write got %v", err)
 	}
 	_, err = env.Pool.Exec(t.Context(), `select mesh.write(consumer, event_type, aggregate_type, 'bolt-20', '0'::text, 'paid:20', '{"tenant": "bolt"}') from mesh.outbox`)
-	if err == nil || !strings.Contains(err.Error(), "another tenant") {
+	if err == nil || !strings.Contains(err.Error(), "another aggregate") {
 		t.Errorf("SQL got %v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
@@ -11,9 +12,9 @@ func TestEnqueueRefusesTheKeyOfAnotherAction(t *testing.T) {
 	o := operated(t)
 	for _, noun := range []string{"events", "commands"} {
 		enqueue := noun + " enqueue --subscriber refunds --key refund --payload 1 --aggregate-type order "
-		first := answers[struct{ Record struct{ ID string } }](o, exitOK, enqueue+"--type refund --aggregate-id O-1")
-		o.expect(exitOK, first[0].Record.ID, "", enqueue+"--type refund --aggregate-id O-1")
-		o.expect(operate.ExitConflict, "", first[0].Record.ID+" of another aggregate", enqueue+"--type refund --aggregate-id O-2")
+		id := strings.Fields(o.expect(exitOK, " is ", "", enqueue+"--type refund --aggregate-id O-1"))[1]
+		o.expect(exitOK, id, "", enqueue+"--type refund --aggregate-id O-1")
+		o.expect(operate.ExitConflict, "", id+" of another aggregate", enqueue+"--type refund --aggregate-id O-2")
 		o.expect(operate.ExitConflict, "", "a key of its own", enqueue+"--type charge --aggregate-id O-1")
 	}
 }
