@@ -11,7 +11,7 @@ import (
 )
 
 // An Eraser removes a person's data: the payloads, headers and error texts of one aggregate, from an outbox and its
-// mesh. It keeps ids, keys, types, times, statuses and error codes.
+// mesh. It keeps ids, tenants, keys, types, times, statuses and error codes.
 type Eraser struct {
 	DB     *pgxpool.Pool // connected as the schema's owner
 	Mesh   *mesh.Mesh    // connected as the NATS user admin

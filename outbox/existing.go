@@ -11,7 +11,6 @@ import (
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -78,7 +77,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			}
 		}
 		written[i].Row = *r
-		written[i].Differs = !action.SameTarget(e, &r.Event) || !tenant.Equal(r.Headers, e.Headers) || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
+		written[i].Differs = !action.SameTarget(e, &r.Event) || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
 		if r.ID == lineage.FromContext(ctx).ID {
 			advice.OwnEvent.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
 		}

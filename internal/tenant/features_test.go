@@ -25,17 +25,16 @@ var features = []struct {
 	// The second call has the same tenant, another or none. Or only the second call has one.
 	same, another, none, onlySecond outcome
 }{
-	// Only Go reports that one side lacks the tenant.
-	{"Write", reuseKey(inGo, written), repeat, refused, differs, differs},
+	{"Write", reuseKey(inGo, written), repeat, refused, repeat, repeat},
 	{"write()", reuseKey(inSQL, written), repeat, refused, repeat, repeat},
-	{"Write for later", reuseKey(inGo, written, later), repeat, refused, differs, differs},
+	{"Write for later", reuseKey(inGo, written, later), repeat, refused, repeat, repeat},
 	{"schedule()", reuseKey(inSQL, written, later), repeat, refused, repeat, repeat},
-	{"Publish", reuseKey(inGo), repeat, refused, differs, differs},
+	{"Publish", reuseKey(inGo), repeat, refused, repeat, repeat},
 	{"publish()", reuseKey(inSQL), repeat, refused, repeat, repeat},
-	{"Publish for later", reuseKey(inGo, later), repeat, refused, differs, differs},
+	{"Publish for later", reuseKey(inGo, later), repeat, refused, repeat, repeat},
 	{"publish() for later", reuseKey(inSQL, later), repeat, refused, repeat, repeat},
 
-	// An erased event has lost its tenant.
+	// An event that 0.8 has erased has lost its tenant.
 	{"Write after an erasure", reuseErasedKey(inGo), differs, differs, differs, differs},
 	{"write() after an erasure", reuseErasedKey(inSQL), differs, differs, differs, differs},
 	{"Write after an erasure, other id", reuseErasedKey(inGo, otherID), refused, refused, refused, refused},
@@ -66,7 +65,7 @@ var features = []struct {
 	{"cancel_debounced() with a key", cancelDebounced(inSQL, debounceKey), reaches, apart, reaches, reaches},
 
 	// An empty header means no tenant, except in a waiting debounced event.
-	{"Write, empty header", reuseKey(inGo, written, emptyHeader), repeat, refused, differs, differs},
+	{"Write, empty header", reuseKey(inGo, written, emptyHeader), repeat, refused, repeat, repeat},
 	{"write(), empty header", reuseKey(inSQL, written, emptyHeader), repeat, refused, repeat, repeat},
 	{"Debounce, empty header", debounce(inGo, emptyHeader), reaches, apart, apart, apart},
 	{"debounce(), empty header", debounce(inSQL, emptyHeader), reaches, apart, apart, apart},

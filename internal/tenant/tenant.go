@@ -31,8 +31,14 @@ func AdmitsSQL(stored, given string) string {
 	return `(coalesce(` + stored + `, '') in ('', coalesce(` + given + `, '')))`
 }
 
-// Equal reports whether two events' headers name the same tenant, or both name none.
-func Equal(a, b map[string]string) bool { return Of(a) == Of(b) }
+// Only returns headers without all but the tenant. What is erased or trimmed keeps it, so that its key cannot swallow
+// another tenant's action.
+func Only(headers map[string]string) map[string]string {
+	if Of(headers) == "" {
+		return nil
+	}
+	return map[string]string{Header: Of(headers)}
+}
 
 // Digest stands for a tenant in stored keys, so it must not change. The SQL function debounce computes the same.
 func Digest(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(name))) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -30,7 +31,7 @@ func (c Commands) Erase(ctx context.Context, id, by string) error {
 		}
 		cmd.Payload = []byte{}
 		cmd.ContentType = mesh.ErasedContentType
-		cmd.Headers = nil
+		cmd.Headers = tenant.Only(cmd.Headers)
 		cmd.TraceState = ""
 		cmd.ErrorMessage = ""
 		cmd.Reason = ""

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"time"
+
+	"jetmesh/internal/tenant"
 )
 
 // trimmedDocument is the stored form of a succeeded command after a [trimmer] has reduced it. Its id and status
@@ -28,21 +30,25 @@ const (
 	fieldSettled // settling time, in seconds after creation
 	fieldExpires // expiry time, in seconds after settling
 	fieldDigest
-	fieldCount
+	fieldTenant // absent without one
 )
 
 func (c *Command) encodeTrimmed() ([]byte, error) {
 	seconds := func(d time.Duration) string { return strconv.FormatInt(int64(d/time.Second), 10) }
-	return json.Marshal(trimmedDocument{c.ID, c.Status, trimmedFields{
+	was := trimmedFields{
 		fieldConsumer: c.Consumer, fieldType: c.Type, fieldAggregateType: c.AggregateType, fieldAggregateID: c.AggregateID,
 		fieldCreated: strconv.FormatInt(c.CreatedAt.UnixNano(), 10), fieldSettled: seconds(c.SettledAt.Sub(c.CreatedAt)), fieldExpires: seconds(c.ExpiresAt.Sub(c.SettledAt)),
 		fieldDigest: c.digest(),
-	}})
+	}
+	if name := tenant.Of(c.Headers); name != "" {
+		was = append(was, name)
+	}
+	return json.Marshal(trimmedDocument{c.ID, c.Status, was})
 }
 
 // restore fills in a trimmed command from these fields. It leaves an untrimmed command unchanged.
 func (w trimmedFields) restore(c *Command) {
-	if len(w) < fieldCount {
+	if len(w) <= fieldDigest {
 		return
 	}
 	number := func(i int) int64 { n, _ := strconv.ParseInt(w[i], 10, 64); return n }
@@ -51,6 +57,9 @@ func (w trimmedFields) restore(c *Command) {
 	c.AggregateType = w[fieldAggregateType]
 	c.AggregateID = w[fieldAggregateID]
 	c.Digest = w[fieldDigest]
+	if len(w) > fieldTenant {
+		c.Headers = map[string]string{tenant.Header: w[fieldTenant]}
+	}
 	c.CreatedAt = time.Unix(0, number(fieldCreated)).UTC()
 	c.SettledAt = c.CreatedAt.Add(time.Duration(number(fieldSettled)) * time.Second)
 	c.UpdatedAt = c.SettledAt

@@ -306,14 +306,15 @@ const whereAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
 const rowsToErase = `consumer, status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
 	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + whereAggregate + ` order by seq desc`
 
-// onlyTheCause is an event's headers without all but its cause, which is an id and keeps the event's place in a trace.
-const onlyTheCause = `jsonb_strip_nulls(jsonb_build_object('tracestate', substring(headers ->> 'tracestate' from '^jetmesh=[0-9a-f-]{36}(?::[A-Za-z0-9_-]+)?')))`
+// keptHeaders are an event's tenant, and its cause, which is an id and keeps the event's place in a trace.
+const keptHeaders = `jsonb_strip_nulls(jsonb_build_object('` + tenant.Header + `', nullif(` + tenantOfRow + `, ''),
+	'tracestate', substring(headers ->> 'tracestate' from '^jetmesh=[0-9a-f-]{36}(?::[A-Za-z0-9_-]+)?')))`
 
 // eraseRow also marks the row's command as ended. Otherwise the relay would recreate the command after a loss of
 // JetStream's store.
 const eraseRow = `
 with attempts as (update {{schema}}.outbox_attempt set error_message = '' where event_id = $1)
-update {{schema}}.outbox set payload = '', headers = ` + onlyTheCause + `, content_type = '` + mesh.ErasedContentType + `', error_message = null,
+update {{schema}}.outbox set payload = '', headers = ` + keptHeaders + `, content_type = '` + mesh.ErasedContentType + `', error_message = null,
 	command_ended = case when command_ended is not null then true end, updated_at = now()
 where id = $1 and status in ('dispatched', 'skipped')`
 
@@ -360,7 +361,7 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !row.Purged() && !tenant.Differ(tenant.Of(row.Headers), x.Tenant) {
+		if !row.Purged() && !tenant.Differ(tenantOf(row.Headers), x.Tenant) {
 			x.addUnfinished(id, "consumer "+row.Consumer)
 		}
 	}
@@ -370,18 +371,18 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 // findRows returns a step for each row of query that is unfinished or has content. query continues a select list with
 // the consumer and these two booleans.
 func (x *erasure) findRows(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
-	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, `+tenantOfRow+`, not `+hasContent+`, `+query), x.aggregateType, x.aggregateID)
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, `+tenantOfRow+`, `+query), x.aggregateType, x.aggregateID)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var id, owner, consumer string
-		var erased, unfinished, content bool
-		if err := rows.Scan(&id, &owner, &erased, &consumer, &unfinished, &content); err != nil {
+		var unfinished, content bool
+		if err := rows.Scan(&id, &owner, &consumer, &unfinished, &content); err != nil {
 			return nil, err
 		}
-		if x.isOfOtherTenant(id, owner, erased) {
+		if x.isOfOtherTenant(id, owner) {
 			continue
 		}
 		x.addEvent(id, consumer)

@@ -33,7 +33,7 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 				}
 				continue
 			}
-			if x.isOfOtherTenant(f.ID, tenant.Of(f.Headers), f.Erased) {
+			if x.isOfOtherTenant(f.ID, tenant.Of(f.Headers)) {
 				continue
 			}
 			x.addEvent(f.ID, "")
@@ -62,7 +62,7 @@ func (x *erasure) keptEvents(ctx context.Context) (steps []func() error, err err
 		return nil, nil
 	}
 	for id, owner := range tenantByID {
-		if x.isOfOtherTenant(id, owner, false) {
+		if x.isOfOtherTenant(id, owner) {
 			continue
 		}
 		x.addEvent(id, "")

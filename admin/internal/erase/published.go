@@ -25,7 +25,7 @@ const awaitedBySubscriber = hasContent + ` and (position is null or exists (
 	select from {{schema}}.topic_subscriber s
 	where s.event_type = e.event_type and not s.removed and s.place < e.position and e.numbered_at >= coalesce(s.start_at, '-infinity')))`
 
-const erasePublished = `update {{schema}}.topic_event set payload = '', headers = ` + onlyTheCause + `, content_type = '` + mesh.ErasedContentType + `' where id = $1`
+const erasePublished = `update {{schema}}.topic_event set payload = '', headers = ` + keptHeaders + `, content_type = '` + mesh.ErasedContentType + `' where id = $1`
 
 func (x *erasure) scheduledPublishes(ctx context.Context) ([]func() error, error) {
 	return x.findPublished(ctx, `true, true from {{schema}}.topic_scheduled`+whereAggregate, `delete from {{schema}}.topic_scheduled where id = $1`,

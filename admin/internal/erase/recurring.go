@@ -34,7 +34,7 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 		return nil, nil
 	}
 	for _, s := range list {
-		if x.isOfOtherTenant(s.Name, s.Tenant, false) {
+		if x.isOfOtherTenant(s.Name, s.Tenant) {
 			continue
 		}
 		x.addUnfinished(s.Name, "recurring event "+s.Name)

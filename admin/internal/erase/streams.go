@@ -68,7 +68,7 @@ func (x *erasure) messages(stream string) finder {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 			e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message may still name the aggregate
 			// Other outboxes' tenants count too, or else each job of an erasure in all outboxes might see only one.
-			if !x.isAggregate(e.AggregateType, e.AggregateID) || x.isOfOtherTenant(e.ID, tenant.Of(e.Headers), false) ||
+			if !x.isAggregate(e.AggregateType, e.AggregateID) || x.isOfOtherTenant(e.ID, tenantOf(e.Headers)) ||
 				!x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
@@ -146,8 +146,7 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 		if json.Unmarshal(msg.Data, &c) != nil || !x.isAggregate(c.AggregateType, c.AggregateID) {
 			return nil
 		}
-		empty := c.ContentType == mesh.ErasedContentType || c.Digest != ""
-		if x.isOfOtherTenant(c.ID, tenant.Of(c.Headers), empty) || !x.belongsToAggregate(c.ID, "", c.AggregateType, c.AggregateID) {
+		if x.isOfOtherTenant(c.ID, tenant.Of(c.Headers)) || !x.belongsToAggregate(c.ID, "", c.AggregateType, c.AggregateID) {
 			return nil
 		}
 		id := c.ID
@@ -157,7 +156,7 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 			x.addUnfinished(id, "executor "+c.Consumer)
 			x.noteStored(id, c.CreatedAt)
 		}
-		if empty {
+		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }

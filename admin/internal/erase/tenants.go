@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/tenant"
 )
 
@@ -16,14 +18,18 @@ var ErrSeveralTenants = errors.New("admin: several tenants have this aggregate")
 
 const maxTenantsNamed = 10
 
-var tenantOfRow = `coalesce(` + tenant.OfSQL("headers") + `, '')`
+// tenantOfRow is [tenantOf] in SQL.
+const tenantOfRow = `coalesce(headers ->> '` + tenant.Header + `', headers ->> '` + flowstate.HeaderKeptTenant + `', '')`
+
+// tenantOf also finds the tenant of an event that was kept for a flow.
+func tenantOf(headers map[string]string) string {
+	return cmp.Or(tenant.Of(headers), headers[flowstate.HeaderKeptTenant])
+}
 
 // isOfOtherTenant notes an entry's tenant, and reports whether the erasure must spare the entry. One without a tenant is
-// not spared, since no other erasure could claim it. An erased entry has lost its tenant.
-func (x *erasure) isOfOtherTenant(id, name string, erased bool) bool {
-	if !erased {
-		x.tenants[name] = true
-	}
+// not spared, since no other erasure could claim it.
+func (x *erasure) isOfOtherTenant(id, name string) bool {
+	x.tenants[name] = true
 	if tenant.Differ(name, x.Tenant) {
 		x.ofOtherTenants[id] = true
 	}

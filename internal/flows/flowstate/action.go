@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"jetmesh/internal/tenant"
 )
 
 // Allows returns nil if the action may be taken now, and otherwise says why not.
@@ -99,7 +101,7 @@ func (t *transition) resolve() {
 
 func (t *transition) erase() {
 	t.Data = json.RawMessage("null")
-	t.Headers = nil
+	t.Headers = tenant.Only(t.Headers)
 	t.Error = ""
 	t.Erased = true
 	for i := range t.LooseEnds {

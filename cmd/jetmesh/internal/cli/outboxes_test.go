@@ -77,7 +77,7 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	must(billing.Pool.Exec(t.Context(), `select mesh.write('nobody', 'a', 'permit', '21', '{}', headers => jsonb_build_object('tenant', t)) from unnest('{acme,bolt}'::text[]) t`))(t)
 	says("erase permit 21 --yes --skip-unfinished --all-outboxes", 6, "billing: nothing was erased", `"acme", "bolt"`, "--tenant")
 	says("erase permit 21 --yes --skip-unfinished --all-outboxes --tenant acme", 0, "billing", "done")
-	says("erase permit 21 --dry-run --all-outboxes --tenant acme", 0, `but some has "bolt"`)
+	says("erase permit 21 --dry-run --all-outboxes --tenant core", 0, `but some has "acme", "bolt"`)
 
 	billing.Write(meshtest.Event("stray"), meshtest.Event("stray"))
 	says("events skip --subscriber stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")

@@ -25,7 +25,7 @@ func newErase(s *settings.Settings) *cobra.Command {
 	var yes, everywhere bool
 	cmd := &cobra.Command{Use: "erase AGGREGATE_TYPE AGGREGATE_ID", Short: "Forget a person: erase the payloads and headers of one aggregate", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Erase the payloads, headers and error texts of one aggregate from the outbox and from NATS. Ids,
-keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
+tenants, keys, types, times and statuses stay. The report names what jetmesh cannot reach.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. It cannot be undone,
 and may be repeated. It exits with 5 and erases nothing if work is unfinished, or if several tenants
@@ -111,7 +111,14 @@ func confirmErasure(s *settings.Settings, cmd *cobra.Command, e admin.Eraser, ag
 	if err != nil {
 		return err
 	}
-	return confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q permanently?", aggregateType, aggregateID))
+	return confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %s permanently?", nameAggregate(aggregateType, aggregateID, e.Tenant)))
+}
+
+func nameAggregate(aggregateType, aggregateID, tenant string) string {
+	if tenant == "" {
+		return fmt.Sprintf("%q %q", aggregateType, aggregateID)
+	}
+	return fmt.Sprintf("%q %q of tenant %q", aggregateType, aggregateID, tenant)
 }
 
 // printErasureJSON prints a report with the outboxes that it leaves out. Its field otherOutboxes has only those with

@@ -27,7 +27,7 @@ func eraseInOutboxes(s *settings.Settings, cmd *cobra.Command, outbox string, ac
 		if outbox == client.AllOutboxes {
 			where = "all outboxes"
 		}
-		if err := confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q in %s permanently?", action.AggregateType, action.AggregateId, where)); err != nil {
+		if err := confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %s in %s permanently?", nameAggregate(action.AggregateType, action.AggregateId, action.Tenant), where)); err != nil {
 			return err
 		}
 	}
