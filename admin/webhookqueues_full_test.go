@@ -71,7 +71,7 @@ func TestStoredEndpointMovesToAQueueWithItsPlace(t *testing.T) {
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
 	c, m := newCustomer(t), s.admin.Service.Mesh
-	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1`), 201)
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1,"allTenants":true`), 201)
 	stop := runEndpoints(t, env)
 	ids := []string{writeFor(env, "acme")}
 	c.await(t, 1, ids...)

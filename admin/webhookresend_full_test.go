@@ -26,7 +26,7 @@ func TestEventOutsideAnEndpointsFiltersIsNotResent(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	c, m := newCustomer(t), s.admin.Service.Mesh
 	c.knows("another secret")
-	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1`), 201)
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1,"allTenants":true`), 201)
 	runEndpoints(t, env)
 	path, id := "/webhook-endpoints/"+e.Id, writeFor(env, "acme")
 	var dead []mesh.DeadLetter
@@ -108,7 +108,7 @@ func TestReplayWaitsForAnEndpointThatHasNoSubscriptionYet(t *testing.T) {
 			})
 			env.Run("jobs", s.admin.Service.Jobs.Run)
 			c, id := newCustomer(t), writeFor(env, "acme")
-			e := endpoints.Endpoint{Name: "acme", Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: c.URL, Secrets: []webhook.Secret{{Value: hookSecret}}}}
+			e := endpoints.Endpoint{Name: "acme", AllTenants: true, Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: c.URL, Secrets: []webhook.Secret{{Value: hookSecret}}}}
 			e, err := endpoints.NewRegistry(s.admin.Service.Mesh).Create(t.Context(), e, "ann") // only stored, as after a restore
 			if err != nil {
 				t.Fatal(err)
