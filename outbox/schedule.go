@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
@@ -144,7 +145,7 @@ func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey, c
 	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
 		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
 	}
-	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $4`, idOrKey, callerTenant, timeText(notBefore))
+	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $5`, idOrKey, callerTenant, timeText(notBefore))
 }
 
 // Cancel is [Client.Cancel] for an operator's tool, which has a pool and no transaction.
@@ -156,9 +157,11 @@ func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey, calle
 	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey, callerTenant)
 }
 
-// selectNamed selects the id of a scheduled event. If one event has the id $1 and another the key $2, the id wins.
-const selectNamed = `select id from {{table}}
-	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))`
+// selectNamed selects the ids of the scheduled events with the id $1, or else with the key $2. A key also names the events
+// that replayed clashes have written under it, whose keys begin with $4. The range lets any collation use the index.
+const selectNamed = `select id from {{table}} where id = any(coalesce((select array[id] from {{table}} where id = $1), array(
+	select id from {{table}} where idempotency_key = $2 union all
+	select id from {{table}} where idempotency_key > $4 and idempotency_key < $4 || 'z' and starts_with(idempotency_key, $4))))`
 
 var (
 	ofOtherTenant = tenant.DifferSQL(tenant.OfSQL("headers"), `$3::text`)
@@ -171,7 +174,7 @@ func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privi
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
-	name := []any{id, errortext.Storable(idOrKey), errortext.Storable(callerTenant)}
+	name := []any{id, errortext.Storable(idOrKey), errortext.Storable(callerTenant), errortext.Storable(action.Stem(idOrKey))}
 	changed, err := s.changeIn(ctx, db, "{{schema}}.scheduled", privilege, statement, append(name, args...))
 	if err != nil || changed {
 		return err
@@ -219,8 +222,8 @@ func (s Schema) refuseOtherTenant(ctx context.Context, db anydriver.Querier, idO
 // changeIn runs the statement on the named event of one table. A policy makes it skip a row without an error. So does a
 // relay that has just moved the event, but then the row is gone.
 func (s Schema) changeIn(ctx context.Context, db anydriver.Querier, table, privilege, statement string, args []any) (changed bool, err error) {
-	statement = `with named as (` + namedEvent + `), changed as (` + statement + ` where id = (select id from named) returning 1)
-		select id::text, exists (select from changed) from named`
+	statement = `with named as (` + namedEvent + `), changed as (` + statement + ` where id = any(array(select id from named)) returning 1)
+		select id::text, exists (select from changed) from named limit 1`
 	var id string
 	seen, err := s.queryScheduled(ctx, db, strings.ReplaceAll(statement, "{{table}}", table), args, func(scan scanner) error { return scan(&id, &changed) })
 	if err != nil || changed || !seen {

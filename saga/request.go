@@ -123,6 +123,7 @@ func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 // ids picks the winner.
 func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	r.warnOfUnnamedWork(ctx)
+	r.request.id = travel.Suffix(ctx).Append(r.request.id)
 	first, err := r.findRequest(ctx)
 	if err != nil {
 		return false, err

@@ -166,7 +166,7 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 		p.Link = s.link(filter, "failures")
 		p.Advice = "fix the cause, then replay or skip the events.\njetmesh events replay --exhausted --subscriber " + g.Consumer
 		if g.ErrorCode == action.CodeClash {
-			p.Advice = "compare each event with the lost one that had its key, then replay or skip it.\njetmesh recover"
+			p.Advice = "compare each event with the earlier one that had its key, then replay or skip it.\njetmesh recover"
 		}
 		f.Problems = append(f.Problems, p)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// A Clash is a new event that a subscription has not handled, because a lost event has had its key. Its JSON is that of
+// A Clash is a new event that a subscription has not handled, because a lost or purged event has had its key. Its JSON is that of
 // `jetmesh recover`.
 type Clash struct {
 	Subscription  string    `json:"subscription"`
@@ -24,7 +23,7 @@ type Clash struct {
 	AggregateID   string    `json:"aggregateId"`
 	Key           string    `json:"idempotencyKey"`
 	EventID       string    `json:"eventId"`
-	LostEventID   string    `json:"lostEventId,omitempty"` // empty for a compensation command, whose id comes from its key
+	LostEventID   string    `json:"lostEventId,omitempty"` // the earlier event; empty for a command or a flow
 	NoticedAt     time.Time `json:"noticedAt"`
 	// DeadLetter is the number of the copy that stands for a dropped event. It is 0 if the event itself is exhausted.
 	DeadLetter uint64 `json:"deadLetter,omitempty"`
@@ -34,11 +33,6 @@ type Clash struct {
 // and those of the subscriptions that run on its database.
 func FindClashes(ctx context.Context, op outbox.Operator) (clashes []Clash, err error) {
 	s := newSurvey(op)
-	rewinds, err := s.store.Rewinds(ctx)
-	hasLost := func(r *marks.Rewind) bool { return len(r.Periods) > 0 }
-	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(rewinds.Outboxes)), hasLost) {
-		return nil, err
-	}
 	if s.mark, err = s.keeper.Inspect(ctx); err != nil {
 		return nil, err
 	}

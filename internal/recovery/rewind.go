@@ -91,16 +91,11 @@ func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
 	if err := s.read(ctx, Options{}); err != nil {
 		return err
 	}
-	now := op.Mesh.Now().UTC()
-	own := s.rewinds[s.source()]
 	if v.Count > 0 || v.Trimmed {
-		v.sent.NoticedAt = now
-		return s.storeRewind(ctx, own.with(v.sent))
+		v.sent.NoticedAt = op.Mesh.Now().UTC()
+		return s.storeRewind(ctx, s.rewinds[s.source()].with(v.sent))
 	}
-	if !own.isReported(now) {
-		own = rewind{}
-	}
-	return s.store.Review(ctx, s.source(), own.Period) // also without a period, since the relay may find the loss only later
+	return s.store.Review(ctx, s.source()) // also without a period, since the relay may find the loss only later
 }
 
 func (s *survey) storeRewind(ctx context.Context, r rewind) error {
@@ -110,7 +105,7 @@ func (s *survey) storeRewind(ctx context.Context, r rewind) error {
 	if err := s.bucket().Set(ctx, floors.Rewind.Key(s.source()), r); err != nil {
 		return err
 	}
-	return s.store.Review(ctx, s.source(), r.Period)
+	return s.store.Review(ctx, s.source())
 }
 
 // wentBackToo reports whether another outbox has itself lost events whose effects a loss may have taken.

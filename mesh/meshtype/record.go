@@ -51,7 +51,7 @@ type Record struct {
 	DecisionID     string    `json:"decisionId,omitempty"`  // id of the operator's job or request, if any
 	Marked         bool      `json:"marked,omitempty"`      // an operator marked the event failed; no attempt did
 	Inbox          string    `json:"inbox,omitempty"`       // only read: where a handler has noted the success in its own transaction
-	ClashesWith    string    `json:"clashesWith,omitempty"` // the id of the lost event that has had this event's key
+	ClashesWith    string    `json:"clashesWith,omitempty"` // the id of the earlier event that has had this event's key
 	StandsFor      string    `json:"standsFor,omitempty"`   // the id of the dropped event of which this one is a copy
 	CreatedAt      time.Time `json:"createdAt"`
 	UpdatedAt      time.Time `json:"updatedAt"`

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/lineage"
@@ -11,25 +12,28 @@ import (
 	"jetmesh/mesh"
 )
 
-// A clashError has the key of a command that an outbox has used again after it lost the first one.
+// A clashError has the key of a command that an outbox has used again, after it lost or purged the first one.
 type clashError string
 
 func (clashError) ErrorCode() string { return action.CodeClash }
 
 func (key clashError) Error() string {
-	return fmt.Sprintf("a lost command has had this idempotency key, with another payload: enqueue this one under a new key, and skip this event (key %q)", string(key))
+	return fmt.Sprintf("an earlier command has had this idempotency key, with another payload: replay this event to enqueue its command, or skip it (key %q)", string(key))
 }
 
-// checkClash refuses to drop a command that differs from the stored one, if its outbox may have lost that.
+// checkClash refuses to drop a command of an outbox that has written another action under the key; see package action.
 func checkClash(ctx context.Context, m *mesh.Mesh, outbox string, cmd, stored *Command) error {
 	cause, _ := lineage.Split(cmd.TraceState)
 	earlier, _ := lineage.Split(stored.TraceState)
-	if cause.ID != "" && cause.Lasting() == earlier.Lasting() { // a handler has written it again
+	writtenAgain := cause.ID != "" && cause.Lasting() == earlier.Lasting()
+	if outbox == "" || writtenAgain || !cmd.differs(stored) || stored.ContentType == mesh.ErasedContentType || len(stored.Outboxes) == 0 {
 		return nil
 	}
-	rewinds, err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Rewinds(ctx)
-	if err != nil || !rewinds.Outboxes[outbox].MayHaveLost(stored.CreatedAt, stored.CreatedAt) {
-		return err
+	if first := stored.Outboxes[0]; first != outbox {
+		rewinds, err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Rewinds(ctx)
+		if err != nil || !slices.Contains(rewinds.Former(outbox), first) {
+			return err
+		}
 	}
 	return mesh.Permanent(clashError(cmd.IdempotencyKey))
 }

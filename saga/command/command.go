@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/mesh"
 )
 
@@ -135,6 +136,11 @@ func (c *Command) event() mesh.Event {
 // may not set. It reports invalid fields as joined [mesh.FieldError]s and [mesh.KeyError]s.
 func prepare(ctx context.Context, c Command) (Command, error) {
 	e := c.event()
+	travel.SetApart(ctx, &e)
+	if e.IdempotencyKey != c.IdempotencyKey && c.ID == CommandID(c.IdempotencyKey) {
+		c.ID = "" // the new key makes another
+	}
+	c.IdempotencyKey = e.IdempotencyKey
 	e.Trace(ctx)
 	err := renameTypeField(e.Validate())
 	switch derived := CommandID(c.IdempotencyKey); {

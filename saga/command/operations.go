@@ -71,6 +71,9 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			if err := cmd.checkKey(&stored); err != nil { // the outbox must not follow another action's command
 				return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: true}, err
 			}
+			if err := checkClash(ctx, c.Mesh, outbox, &cmd, &stored); err != nil {
+				return Enqueued{}, err
+			}
 			if outbox != "" && !stored.settled() && !slices.Contains(stored.Outboxes, outbox) {
 				stored.Outboxes = append(stored.Outboxes, outbox)
 				if revision, err = s.put(ctx, stored, revision); errors.Is(err, ErrConflict) {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -41,7 +42,7 @@ const bridgeRetries = 1000
 //
 // Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
 // The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
-// a warning for another payload.
+// a warning for another payload. If this outbox wrote that command too, from another cause, the event is a clash of keys.
 func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Command) (Enqueued, error) {
 	_, traced, err := outboxaccess.Private.Open(box, tx)
 	if err != nil {
@@ -125,6 +126,10 @@ func Bridge(c Commands) mesh.Subscription {
 		if !cmd.hasOwnLimit() {
 			cmd.MaxRetries = 0 // Write has filled in the default
 		}
+		if sibling.RunsDespiteNote(ctx) { // a replayed clash gets its id from its key with a suffix
+			cmd.IdempotencyKey = cmp.Or(cmd.IdempotencyKey, cmd.ID)
+			cmd.ID = ""
+		}
 		outbox := d.Source
 		// Write did not write this event: status reports go by command id, so they would miss its row.
 		if d.ID != cmd.ID {
@@ -132,9 +137,6 @@ func Bridge(c Commands) mesh.Subscription {
 		}
 		e, err := c.enqueue(ctx, cmd, outbox)
 		if e.Differs && !isInvalid(err) {
-			if err := checkClash(ctx, c.Mesh, d.Source, &cmd, &e.Command); err != nil {
-				return err
-			}
 			warnOfReusedKey(c.Mesh.Logger(), &cmd)
 		}
 		if isInvalid(err) {

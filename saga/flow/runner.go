@@ -57,6 +57,9 @@ func open[Tx any](box outbox.Client[Tx], tx Tx) (flowstore.Tx, error) {
 // started the same id. If the flow with the id has another tenant than the context, it returns a [mesh.FieldError]
 // instead, as do Cancel and Get.
 //
+// After an operator has replayed a clash of keys, its flow replaces an earlier one with the id that has finished. If that
+// is unfinished or flagged, Start returns a permanent error: return it, and the event is a clash again.
+//
 // The flow has the context's trace id, or else the one that the transaction's events share. It keeps the context's
 // headers that the client lists, for every request and undo, and for the context of Done, Undone and Late.
 func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) error {
@@ -90,6 +93,9 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	}
 	opening, err := t.Opening(ctx)
 	if err != nil {
+		return err
+	}
+	if err := freeIDForClash(ctx, t, def.Name, id); err != nil {
 		return err
 	}
 	f := flowstate.Flow{Definition: def.Name, AggregateID: id, TraceID: e.TraceID, Headers: e.Headers, Data: encoded, BeganAt: opening.Began}

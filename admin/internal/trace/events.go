@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
@@ -106,8 +107,11 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		return fatal
 	}
 	for _, a := range render.DeliveryLog(r, attempts) {
-		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
-			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
+		details := map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs}
+		if earlier := action.RepeatOf(a.ErrorMessage); earlier != "" && a.ErrorCode == "" {
+			details["repeatOf"] = earlier
+		}
+		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome, Details: details,
 			Summary: attemptSummary(a.Attempt, a.Generation, a.ErrorCode, a.ErrorMessage)})
 	}
 	if r.Held {

@@ -6,12 +6,25 @@ import (
 	"hash/crc32"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh/event"
 )
 
-// CodeClash is the error code of an event whose key a lost event has had. It is stored in rows and records.
+// CodeClash is the error code of an event whose key another action has had. It is stored in rows and records.
 const CodeClash = "key_clash"
+
+// RepeatNote and the earlier event's id are the message of an attempt whose event an inbox has dropped. It is stored.
+const RepeatNote = "dropped as a repeat of "
+
+// RepeatOf returns the earlier event's id from the message of a successful attempt, or "".
+func RepeatOf(message string) string {
+	if id, found := strings.CutPrefix(message, RepeatNote); found && uuid.Validate(id) == nil {
+		return id
+	}
+	return ""
+}
 
 // ID returns an opaque name that an event keeps if its handler writes it again. It is "" for an event without a key or a
 // cause. Partners store it, so it must not change.

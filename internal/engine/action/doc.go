@@ -1,6 +1,9 @@
 // Package action tells whether two events with one idempotency key stand for the same action.
 //
-// Usually they do. But a database that goes back in time hands out its ids again, and with them the keys that were made
-// from those ids. A handler that writes its event again has the same cause, and a client that retries has the same
-// payload. If both differ, the key stands for another action: that is a clash.
+// Usually they do. But an outbox forgets a key when it purges the key's event, or loses it in a failover, and the key may
+// then be used for something else. A handler that writes its event again has the same cause, and a client that retries has
+// the same payload. If both differ within one outbox, the key stands for another action: that is a clash.
+//
+// An operator may run a clash. Its handler then makes the same keys as for the earlier event, and so do the handlers of
+// what it writes. So the run has a [Suffix], which travels in a header and is added to each of those keys.
 package action

@@ -499,6 +499,8 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 	case d.half != nil:
 		r.Key = d.half
 		r.Size = d.half.Size
+	case d.suffix() != "": // the batch's own context has it too
+		r.Key = [2]any{route, d.suffix()}
 	}
 	seat := d.r.gatherer.Join(ctx, r)
 	d.hurryIfFollowed(seat)

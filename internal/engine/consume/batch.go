@@ -45,7 +45,7 @@ func (r *runner) newGatherer() *gather.Gatherer {
 		for _, s := range seats {
 			s.Owner.(*delivery).noteStart()
 		}
-		ctx, span := r.startBatchSpan(ctx, seats)
+		ctx, span := r.startBatchSpan(seats[0].Owner.(*delivery).withSuffix(ctx), seats)
 		return ctx, func(result gather.Result) {
 			split := result.Split && !errors.Is(ctx.Err(), context.Canceled) // cancelled events do not run again
 			if split {

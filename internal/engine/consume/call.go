@@ -49,6 +49,7 @@ func (d *delivery) call(handlers context.Context) {
 	if d.overridesClash() {
 		handlers = sibling.DespiteNote(handlers)
 	}
+	d.runSuffix = d.suffix()
 	handlers, h = d.withFunction(handlers, h)
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	running, cancel := context.WithCancelCause(handlers)
@@ -72,15 +73,15 @@ func (d *delivery) call(handlers context.Context) {
 	if d.r.sub.Tap {
 		cause.Tap = d.r.sub.Name
 	}
-	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(running, cause, d))))
+	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(d.withSuffix(lineage.Handling(running, cause, d)))))
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		err := h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name, Clock: d.r.pool.bus, Log: &d.r.log,
 			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
 		})
-		if keys := d.repeat.Swap(nil); keys != nil && err == nil {
-			return d.checkRepeat(ctx, *keys)
+		if earlier := d.repeat.Swap(nil); earlier != nil && err == nil {
+			return d.checkRepeat(ctx, earlier)
 		}
 		return err
 	})

@@ -1,14 +1,14 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/slowlock"
@@ -16,10 +16,10 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// An inbox drops an event whose key has a note. If the note is of an event that its outbox has lost, the key may stand for
-// a new action, and only an operator can tell what that means.
+// An inbox drops an event whose key has another event's note. If the key may stand for a new action, only an operator can
+// tell what that means.
 //
-// So the event is exhausted. Its replay runs the handler, and notes the event by its id.
+// So the event is exhausted. Its replay runs the handler with an [action.Suffix], and notes the event by its id.
 
 // A clashError names the two events that have one key.
 type clashError struct{ key, earlier string }
@@ -27,11 +27,11 @@ type clashError struct{ key, earlier string }
 func (e *clashError) ErrorCode() string { return action.CodeClash }
 
 func (e *clashError) Error() string {
-	return fmt.Sprintf("a lost event has had this idempotency key, with another payload: see `jetmesh recover` (key %q, event %s)", e.key, e.earlier)
+	return fmt.Sprintf("an earlier event has had this idempotency key, with another payload: replay this one to run it, or skip it (key %q, event %s)", e.key, e.earlier)
 }
 
 // NoteRepeat implements [sibling.Recall].
-func (w *connectionWait) NoteRepeat(keys []string) { w.d.repeat.Store(&keys) }
+func (w *connectionWait) NoteRepeat(r sibling.Repeat) { w.d.repeat.Store(&r) }
 
 // overridesClash reports whether an operator has replayed the event after a clash. A later generation does not prove
 // that, since the relay makes one too, as after a failover.
@@ -43,58 +43,46 @@ func (d *delivery) overridesClash() bool {
 	return d.record.ClashReplayed || isOperatorsReplay(d.record) && slices.ContainsFunc(d.record.Attempts, isClash)
 }
 
-// checkRepeat returns the result of an event that its inbox has dropped. keys are those that the note may have.
-func (d *delivery) checkRepeat(ctx context.Context, keys []string) error {
-	clash, err := d.findClash(ctx, keys)
-	if clash != nil {
+// suffix returns the suffix for the keys that the event's handler writes, or "".
+func (d *delivery) suffix() string {
+	if d.overridesClash() {
+		return string(action.SuffixOf(&d.event, d.Origin().ID))
+	}
+	return d.event.Headers[action.Header]
+}
+
+func (d *delivery) withSuffix(ctx context.Context) context.Context {
+	if d.runSuffix == "" {
+		return ctx
+	}
+	return lineage.WithHeader(ctx, action.Header, d.runSuffix)
+}
+
+// checkRepeat returns the result of an event that its inbox has dropped.
+func (d *delivery) checkRepeat(ctx context.Context, earlier *sibling.Repeat) error {
+	isClash, err := d.clashesWith(ctx, (*action.Digest)(earlier.Digest))
+	switch {
+	case err != nil:
+		return &event.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", sibling.ErrOutage, err)}
+	case isClash:
+		clash := &clashError{key: d.event.IdempotencyKey, earlier: earlier.EventID}
 		d.clash.Store(clash)
 		return &event.PermanentError{Err: clash}
 	}
-	if err != nil {
-		return &event.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", sibling.ErrOutage, err)}
-	}
+	d.note = cmp.Or(d.note, action.RepeatNote+earlier.EventID)
 	return nil
 }
 
-// findClash returns nil for a true repeat. It asks Postgres only if the event's outbox has ever lost a period.
-func (d *delivery) findClash(ctx context.Context, keys []string) (*clashError, error) {
-	e, db := &d.event, d.r.sub.database(&d.event)
-	if db == nil || db.Shared() {
-		return nil, nil
+// clashesWith reports whether a note is of another action of the event's outbox, which may have had another id then.
+func (d *delivery) clashesWith(ctx context.Context, note *action.Digest) (bool, error) {
+	if note == nil || !note.Differs(action.DigestOf(&d.event)) {
+		return false, nil
+	}
+	if note.IsFrom(d.event.Source) {
+		return true, nil
 	}
 	rewinds, err := d.r.pool.rewinds.since(ctx, d.r.pool.marks(), d.startedAt)
-	rewind := rewinds.Outboxes[e.Source]
-	if err != nil || rewind == nil || len(rewind.Periods) == 0 {
-		return nil, err
-	}
-	var wanted []marks.NoteKey
-	for _, key := range keys {
-		wanted = append(wanted, marks.NoteKey{Type: e.Type, Key: key})
-	}
-	notes, err := marks.ReadNotes(ctx, db, d.r.sub.Name, e.Consumer, wanted)
-	i := slices.IndexFunc(notes, func(n *marks.Note) bool { return n != nil })
-	if err != nil || i < 0 {
-		return nil, err
-	}
-	note := notes[i]
-	handled := d.r.bus.Now().Add(-time.Duration(note.Age * float64(time.Second)))
-	if note.EventID == e.ID || note.Digest == nil || !note.Digest.Differs(action.DigestOf(e)) {
-		return nil, nil
-	}
-	sameOutbox := note.Digest.IsFrom(e.Source) || slices.ContainsFunc(rewind.Former, note.Digest.IsFrom)
-	if !sameOutbox || !rewind.MayHaveLost(timeOfID(note.EventID), handled) {
-		return nil, nil
-	}
-	return &clashError{key: e.IdempotencyKey, earlier: note.EventID}, nil
-}
-
-// timeOfID returns when an event was written, or zero if its writer has chosen another kind of id.
-func timeOfID(id string) time.Time {
-	parsed, err := uuid.Parse(id)
-	if err != nil || parsed.Version() != 7 {
-		return time.Time{}
-	}
-	return time.Unix(parsed.Time().UnixTime())
+	return slices.ContainsFunc(rewinds.Former(d.event.Source), note.IsFrom), err
 }
 
 // A rewindCache lets the events that are dropped at the same time share one read.

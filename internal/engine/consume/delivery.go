@@ -42,14 +42,15 @@ type delivery struct {
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 
-	connection connection                 // set while a transactional handler holds a database connection
-	committing atomic.Bool                // a transactional handler has succeeded, and its commit has begun
-	repeat     atomic.Pointer[[]string]   // see [sibling.Recall.NoteRepeat]
-	clash      atomic.Pointer[clashError] // set if that note is of another action
-	half       *gather.Half               // set once the event's batch was split
-	passedOver bool                       // no handler ran, so the aggregate's next event need not wait for the ack
-	spared     bool                       // the run began within RetryFor, so its failure does not exhaust the event
-	lastCall   *sibling.LastCall          // set if the run is of OnExhausted
+	connection connection                     // set while a transactional handler holds a database connection
+	committing atomic.Bool                    // a transactional handler has succeeded, and its commit has begun
+	repeat     atomic.Pointer[sibling.Repeat] // see [sibling.Recall.NoteRepeat]
+	clash      atomic.Pointer[clashError]     // set if that note is of another action
+	runSuffix  string                         // see [delivery.suffix]; set before the deadline, after which the record may change
+	half       *gather.Half                   // set once the event's batch was split
+	passedOver bool                           // no handler ran, so the aggregate's next event need not wait for the ack
+	spared     bool                           // the run began within RetryFor, so its failure does not exhaust the event
+	lastCall   *sibling.LastCall              // set if the run is of OnExhausted
 	share      slotShare
 	counted    bool // in the prefetch; the slots' mutex guards it
 

@@ -52,7 +52,7 @@
 //	passover unhandled                   events that get no handler here
 //	repairs                              keeping order while a restored database is repaired; see also package markkeeper
 //	database divided                     running only on the database that it is bound to; see also package binding
-//	clash                                events whose key a lost event has had; see also package action
+//	clash                                events whose key another action has had; see also package action
 //	queue                                attempts at the events of webhook queues
 //	meters collector* span               metrics and traces
 //	process shapes registrar             what a process tells the mesh about itself

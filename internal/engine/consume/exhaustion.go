@@ -146,11 +146,11 @@ func (d *delivery) staysExhausted() bool { return d.lastCall != nil && !d.lastCa
 // makeFunctionDue plans the function's run, if the handler's failure f has exhausted rec.
 func (d *delivery) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
 	rec.OnExhausted = sibling.Exhaustion{Replay: rec.OnExhausted.Replay}
-	if !rec.Exhausted || d.function() == nil || d.clash.Load() != nil {
+	if !rec.Exhausted || d.function() == nil {
 		return
 	}
 	switch f.Code {
-	case sibling.CodeCommittedEarly, sibling.CodeExhaustedBefore, event.CodeTooLarge:
+	case action.CodeClash, sibling.CodeCommittedEarly, sibling.CodeExhaustedBefore, event.CodeTooLarge:
 		return
 	}
 	rec.OnExhausted = sibling.Exhaustion{

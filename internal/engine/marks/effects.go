@@ -28,7 +28,6 @@ type NoteKey struct {
 // A Note is an inbox note, as the SQL function read_notes returns it.
 type Note struct {
 	EventID string
-	Age     float64        // in seconds
 	Digest  *action.Digest // nil without a key, and in notes that have no checksums
 }
 

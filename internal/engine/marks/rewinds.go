@@ -5,21 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"slices"
 	"time"
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 )
 
-const (
-	// rewindRetention outlasts the inbox notes of the lost events.
-	rewindRetention = 400 * 24 * time.Hour
-	// maxPeriods bounds the periods of one outbox. The oldest are joined, which can only find more clashes.
-	maxPeriods = 4
-	// maxLag is how long after a loss a subscriber may still handle a lost event whose id tells no time.
-	maxLag = 7 * 24 * time.Hour
-)
+// alarmRetention ends an alarm that no operator has looked at.
+const alarmRetention = 400 * 24 * time.Hour
 
 // Rewinds is the one document about the databases of a mesh that may lack commits.
 type Rewinds struct {
@@ -27,36 +20,23 @@ type Rewinds struct {
 	Changes  map[string]*Change `json:"changes,omitempty"`  // the latest of each database, by its mark's id
 }
 
-// A Rewind has the periods whose events an outbox has lost, or may have lost. Until is the last sign of the former
+// A Rewind describes an outbox that has lost events, or may have. In a period, Until is the last sign of the former
 // history, and NoticedAt comes before the first event of the new one.
 type Rewind struct {
 	Former     []string  `json:"former,omitempty"`    // the source ids under which it may have sent the lost events
-	Periods    []Period  `json:"periods,omitempty"`   // the oldest first
-	Proven     Period    `json:"proven,omitzero"`     // the latest in which commits are known to be lost
+	Proven     Period    `json:"proven,omitzero"`     // the latest period in which commits are known to be lost
 	ReviewedAt time.Time `json:"reviewedAt,omitzero"` // when an operator last saw the vanished events
 }
 
 // Alarming reports whether the outbox has lost commits since an operator last looked.
 func (r *Rewind) Alarming() bool { return r.Proven.Until.After(r.ReviewedAt) }
 
-// MayHaveLost reports whether an event may be among the lost ones, if it was handled at a time. written is zero if unknown.
-// The bounds are wide, since only an event without a row leaves its key to another.
-func (r *Rewind) MayHaveLost(written, handled time.Time) bool {
-	return r != nil && slices.ContainsFunc(r.Periods, func(p Period) bool {
-		beforeEnd := written.Before(p.NoticedAt.Add(Margin))
-		if written.IsZero() {
-			beforeEnd = handled.Before(p.NoticedAt.Add(maxLag))
-		}
-		return beforeEnd && handled.After(p.Since.Add(-Margin))
-	})
-}
-
-func (r *Rewind) add(p Period) {
-	r.Periods = append(r.Periods, p)
-	if len(r.Periods) > maxPeriods {
-		r.Periods[1] = r.Periods[1].Including(&r.Periods[0])
-		r.Periods = r.Periods[1:]
+// Former returns the ids that an outbox had before it went back in time.
+func (all Rewinds) Former(source string) []string {
+	if r := all.Outboxes[source]; r != nil {
+		return r.Former
 	}
+	return nil
 }
 
 // Rewinds reads the mesh's rewinds.
@@ -65,11 +45,10 @@ func (s Store) Rewinds(ctx context.Context) (all Rewinds, err error) {
 	return all, err
 }
 
-// NoteRewind stores a period that an outbox may have lost. Its relay must do so before it sends another event.
+// NoteRewind stores the former ids of an outbox, and the period if its loss is proven. Its relay must do so before it sends another event.
 func (s Store) NoteRewind(ctx context.Context, source string, former []string, p Period, proven bool) error {
 	return s.changeRewind(ctx, source, func(r *Rewind) {
 		r.Former = former
-		r.add(p)
 		switch {
 		case !proven:
 		case r.Alarming():
@@ -80,14 +59,9 @@ func (s Store) NoteRewind(ctx context.Context, source string, former []string, p
 	})
 }
 
-// Review ends the alarm of an outbox. found is the period that the operator's command knows to be lost, and may be zero.
-func (s Store) Review(ctx context.Context, source string, found Period) error {
-	return s.changeRewind(ctx, source, func(r *Rewind) {
-		r.ReviewedAt = s.now().UTC()
-		if !found.Since.IsZero() && !slices.ContainsFunc(r.Periods, func(p Period) bool { return p.Covers(found) }) {
-			r.add(found)
-		}
-	})
+// Review ends the alarm of an outbox.
+func (s Store) Review(ctx context.Context, source string) error {
+	return s.changeRewind(ctx, source, func(r *Rewind) { r.ReviewedAt = s.now().UTC() })
 }
 
 func (s Store) changeRewind(ctx context.Context, source string, fn func(*Rewind)) error {
@@ -120,7 +94,9 @@ func (s Store) changeRewinds(ctx context.Context, fn func(*Rewinds)) error {
 func (all *Rewinds) dropOld(now time.Time) {
 	maps.DeleteFunc(all.Changes, func(_ string, c *Change) bool { return now.Sub(c.NoticedAt) > ReportRetention })
 	maps.DeleteFunc(all.Outboxes, func(_ string, r *Rewind) bool {
-		r.Periods = slices.DeleteFunc(r.Periods, func(p Period) bool { return now.Sub(p.NoticedAt) > rewindRetention })
-		return len(r.Periods) == 0 && now.Sub(r.ReviewedAt) > ReportRetention
+		if now.Sub(r.Proven.NoticedAt) > alarmRetention {
+			r.Proven = Period{}
+		}
+		return len(r.Former) == 0 && r.Proven.NoticedAt.IsZero() && now.Sub(r.ReviewedAt) > ReportRetention
 	})
 }

@@ -78,6 +78,12 @@ const NoInbox = "none"
 // ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called")
 
+// A Repeat describes the earlier event for whose key an inbox has dropped another.
+type Repeat struct {
+	EventID string
+	Digest  *int64 // an action.Digest; nil in a note without checksums
+}
+
 // A Recall checks again what allowed an attempt, once the attempt has waited for its inbox note. It also hears how the
 // attempt goes on.
 type Recall interface {
@@ -89,9 +95,8 @@ type Recall interface {
 	NoteCommitting()
 	// NoteEffect records that the handler has committed, with a note under this key.
 	NoteEffect(key string)
-	// NoteRepeat records that the handler was not called, because the event's key has a note. keys are those that the
-	// note may have, the most particular first.
-	NoteRepeat(keys []string)
+	// NoteRepeat records that the handler was not called, because the event's key has another event's note.
+	NoteRepeat(Repeat)
 	// ComparesMark reports whether the attempt must call AwaitsRepair.
 	ComparesMark() bool
 	// AwaitsRepair reports whether the handler must not run, because its database may have gone back in time, or may not be

@@ -57,6 +57,7 @@ func whyNot(name string, earlier List) string {
 }
 
 // Fill gives e the tenant and the listed headers of ctx, unless it has its own. It does not change the caller's map.
+// It also calls [SetApart].
 //
 // In a batch, an event that names its cause gets that event's headers, and never another's. The batch's own context has none.
 func (l List) Fill(ctx context.Context, e *event.Event) {
@@ -72,6 +73,7 @@ func (l List) Fill(ctx context.Context, e *event.Event) {
 	if batch != nil {
 		ofCause = batch.ContextOf(cause.ID)
 	}
+	SetApart(ctx, e)
 	var headers map[string]string // made at the first need, since most events get none
 	fill := func(name string) {
 		if hasOwn(e, name) {

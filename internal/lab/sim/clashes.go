@@ -22,7 +22,7 @@ import (
 
 // clashes puts a shop into the database that is restored. The shop numbers its orders from a sequence, and makes their
 // keys from the numbers. So after a restore it uses the keys of lost orders again. Its subscriber, billing, has its inbox
-// in the handlers' home, which loses nothing.
+// in the handlers' home, which loses nothing. For each order it writes a receipt, whose key has the order's number too.
 var clashes = feature{
 	name: "clashes", needs: []string{"restores"},
 	// The first three purge notes or messages. With an edit, a handler has another cause when it writes again.
@@ -32,15 +32,17 @@ var clashes = feature{
 	ops: []op{
 		{"place {new}", 5, placeOrder},
 		{"place-again pick={0|1|2}", 2, placeAgain},
+		{"reuse-key {new} pick={0|1|2} as={retry|another|another}", 2, reuseKey},
 		{"decide-clash {run|dismiss} pick={0|1}", 2, decideClash},
 	},
 	situations: []situation{
 		{name: "reissued", lines: "backup; place {new}; place {new}; wait {10ms|300ms|6s}; restore {restoring}; place {new}; bring-back; wait {10ms|3s|8s}; place {new}"},
 		{name: "reordered", lines: "backup; place {new}; wait {300ms|6s}; restore {restoring}; place-again; bring-back; place {new}"},
+		{name: "reused", lines: "place {new}; wait 6s; reuse-key {new} as={retry|another|another}; wait {10ms|6s}"},
 		{name: "rebilled", lines: "backup; write {new} to=orders script=" + billScript + "; wait 6s; restore {restoring}; ...; recover; bring-back"},
 	},
 	next: map[string]string{
-		"reissued": "decide-clash decide-clash recover place-again", "reordered": "recover place", "rebilled": "place",
+		"reissued": "decide-clash decide-clash recover place-again", "reordered": "recover place", "rebilled": "place", "reused": "decide-clash decide-clash reuse-key",
 		"decide-clash": "decide-clash recover restore", "restore": "place place-again",
 	},
 	start: func(w *world) {
@@ -57,6 +59,7 @@ var clashes = feature{
 	safety: checkBilledOnce,
 	atRest: func(w *world, f *facts) {
 		checkClashes(w, f)
+		checkRepeatsAreLogged(w, f)
 		checkRewindAlarm(w, f)
 	},
 }
@@ -65,6 +68,8 @@ const (
 	billing = "billing"
 	// With billScript, orders writes a bill with a key for billing. Its payload differs each time, but its cause does not.
 	billScript = "bill"
+
+	orderKey = "order-placed:"
 
 	rewoundCause = "outbox_restored"
 	rewoundCheck = "outboxes.restored"
@@ -127,6 +132,13 @@ func billOf(mark string) mesh.Event {
 	return billingEvent(p, "bill:"+mark)
 }
 
+func receiptMark(mark string) string { return mark + "r" }
+
+func receiptOf(order payload) mesh.Event {
+	name := "receipt:" + order.Aggregate
+	return billingEvent(newPayload(receiptMark(order.Mark), name, ""), name)
+}
+
 func placeOrder(w *world, l line) bool {
 	o := &placedOrder{mark: l.target()}
 	check(w.restorable.pool.QueryRow(call(), `select nextval('order_number')`).Scan(&o.number))
@@ -143,10 +155,31 @@ func placeAgain(w *world, l line) bool {
 	return w.place(&placedOrder{mark: first.mark, number: first.number})
 }
 
+// reuseKey lets the shop forget the key of a billed order, as a purge does, and then uses it for a retry or another order.
+// The row stays, so that the rules for vanished events hold.
+func reuseKey(w *world, l line) bool {
+	orders := w.placedOrders()
+	if len(orders) == 0 {
+		return false
+	}
+	first := orders[len(orders)-1-number(cmp.Or(l.arg("pick"), "0"))%len(orders)]
+	const forget = `
+		with copy as (update mesh.outbox set idempotency_key = null where trace_id = $1 and idempotency_key like '%' || $2 and status = 'dispatched' returning 1),
+			published as (update mesh.topic_event set idempotency_key = null where idempotency_key = $2 and exists (select from copy))
+		select exists (select from copy)`
+	var forgotten bool
+	check(w.restorable.pool.QueryRow(call(), forget, first.mark, fmt.Sprint(orderKey, first.number)).Scan(&forgotten))
+	next := &placedOrder{mark: l.target(), number: first.number}
+	if l.arg("as") == "retry" {
+		next.mark = first.mark
+	}
+	return forgotten && w.place(next)
+}
+
 // place writes an order's event, unless the shop still has one with its key.
 func (w *world) place(o *placedOrder) (placed bool) {
 	ctx, write := call(), outbox.New(nil).Write
-	e := billingEvent(newPayload(o.mark, fmt.Sprint(o.number), ""), fmt.Sprint("order-placed:", o.number))
+	e := billingEvent(newPayload(o.mark, fmt.Sprint(o.number), ""), fmt.Sprint(orderKey, o.number))
 	if w.settings["shop"] == "publishes" {
 		write = outbox.New(nil).Publish
 		e.Consumer = ""
@@ -256,12 +289,15 @@ func (w *world) decide(c openClash, choice string) bool {
 	return err == nil
 }
 
-// billable lists the marks that billing may get. owed is true for those whose event the shop has now.
+// billable lists the marks that billing may get. owed is true for those whose event the shop has now, and for the
+// follow-ups of handlers that have had their effect.
 func (w *world) billable(f *facts) (marks []string, owed map[string]bool) {
 	owed = map[string]bool{}
 	for _, o := range w.placedOrders() {
 		marks = append(marks, o.mark)
 		owed[o.mark] = owed[o.mark] || o.isKept()
+		marks = append(marks, receiptMark(o.mark))
+		owed[receiptMark(o.mark)] = len(f.effectsOf(billing, o.mark)) > 0
 	}
 	for _, e := range filter(w.events, func(e *event) bool { return e.Script == billScript }) {
 		marks = append(marks, billMark(e.Mark))
@@ -270,7 +306,7 @@ func (w *world) billable(f *facts) (marks []string, owed map[string]bool) {
 	return marks, owed
 }
 
-// checkBilledOnce: no order and no bill takes effect twice, and a dismissed one never does.
+// checkBilledOnce: no order, bill or receipt takes effect twice, and a dismissed one never does.
 func checkBilledOnce(w *world, f *facts) {
 	marks, _ := w.billable(f)
 	for _, mark := range marks {
@@ -320,10 +356,32 @@ func checkClashes(w *world, f *facts) {
 	}
 }
 
+// checkRepeatsAreLogged: of the events of one order, only one has a log that reports a plain success.
+func checkRepeatsAreLogged(w *world, f *facts) {
+	plain := map[string]int{}
+	for _, o := range filter(w.placedOrders(), (*placedOrder).isKept) {
+		var id string
+		const handled = `select coalesce((select id::text from mesh.outbox where status = 'dispatched' and $1 in (id::text, headers ->> $2) limit 1), '')`
+		check(w.restorable.pool.QueryRow(call(), handled, o.id, mesh.PublishedIDHeader).Scan(&id))
+		if id == "" {
+			continue
+		}
+		_, log, err := outbox.Get(call(), w.restorable.pool, id)
+		check(err)
+		if !slices.ContainsFunc(log, func(a outbox.Attempt) bool { return action.RepeatOf(a.ErrorMessage) != "" }) {
+			plain[o.mark]++
+		}
+		if w.checks("not-handled", false, billing, o.id) && plain[o.mark] > 1 {
+			f.expect("not-handled", billing, "a repeat of %s was dropped, but its log does not say so", o.mark)
+		}
+	}
+}
+
 // mayClashAgain reports whether a decided order is an open clash once more, because a later restore has taken its
-// event or the decision.
+// event or the decision, or because the client has retried it after a purge.
 func (w *world) mayClashAgain(open []openClash, mark string) bool {
-	return len(w.losses()) > 1 && slices.ContainsFunc(open, func(c openClash) bool { return c.mark == mark })
+	retried := len(filter(w.placedOrders(), func(o *placedOrder) bool { return o.mark == mark })) > 1
+	return (retried || len(w.losses()) > 1) && slices.ContainsFunc(open, func(c openClash) bool { return c.mark == mark })
 }
 
 // hasRival reports whether another order with the number of a mark has had its effect.

@@ -79,7 +79,9 @@ var oldFaults = []oldFault{
 	{"an ordered subscriber goes on after a restore", "restore-under-running-services", [][3]string{
 		{"internal/engine/consume/repairs.go", "!s.Tap && (s.Ordered || runsFlows)", "!FAULT && @"}}},
 	{"a new order is dropped for a lost one's key", "order-number-is-issued-again", [][3]string{
-		{"internal/engine/consume/clash.go", "clash, err := d.findClash(ctx, keys)", "if FAULT { return nil }; @"}}},
+		{"internal/engine/consume/clash.go", "isClash, err := d.clashesWith(ctx, (*action.Digest)(earlier.Digest))", "if FAULT { return nil }; @"}}},
+	{"the follow-up of a replayed clash is dropped", "key-is-used-again-after-a-purge", [][3]string{
+		{"internal/engine/consume/clash.go", `d.runSuffix == ""`, "FAULT || @"}}},
 	{"a reused key hides a vanished event", "reused-key-hides-a-vanished-event", [][3]string{
 		{"internal/recovery/writtenagain.go", "e.WrittenAgain = s.Payload == \"\" ||", "@ FAULT ||"}}},
 }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -102,6 +103,11 @@ func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route
 			}
 			if d.Data.Script == billScript && reader == "orders" && i.world.hasShop() {
 				if _, err := box.Write(own, tx, billOf(d.Data.Mark)); err != nil {
+					return err
+				}
+			}
+			if strings.Contains(d.IdempotencyKey, orderKey) {
+				if _, err := box.Write(ctx, tx, receiptOf(d.Data)); err != nil {
 					return err
 				}
 			}

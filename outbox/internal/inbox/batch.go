@@ -33,7 +33,14 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		}
 		notes := notesOf(db.Schema, b)
 		var unnoted []Note
-		splittable, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+		var found repeats
+		readDropped := func(conn anydriver.Conn, fresh []Note) (err error) {
+			if len(fresh) < len(b) {
+				found, err = readRepeats(ctx, conn, notesBesides(db.Schema, b, fresh)...)
+			}
+			return err
+		}
+		splittable, err := db.onceAll(ctx, notes, readDropped, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
 			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
 				return errWithdrawn
 			}
@@ -62,7 +69,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			case sibling.FollowsEarlyCommit(d.Context()) && !inserted[e]:
 				d.Fail(errStillNoted)
 			default:
-				noteOf(d.Context(), db.Schema, d.Subscription, e).report(d.Context(), inserted[e])
+				noteOf(d.Context(), db.Schema, d.Subscription, e).report(d.Context(), inserted[e], found)
 			}
 		}
 		return err
@@ -89,6 +96,17 @@ func notesOf[T any](schema store.Schema, b mesh.Batch[T]) []Note {
 		notes[i] = a.note
 	}
 	return notes
+}
+
+// notesBesides returns the notes of the events of b to which none of fresh points.
+func notesBesides[T any](schema store.Schema, b mesh.Batch[T], fresh []Note) (others []Note) {
+	noted := eventsOf(fresh)
+	for i := range b {
+		if e := &b[i].Event; !noted[e] {
+			others = append(others, noteOf(b[i].Context(), schema, b[i].Subscription, e))
+		}
+	}
+	return others
 }
 
 func eventsOf(notes []Note) map[*mesh.Event]bool {
@@ -159,12 +177,13 @@ func isConflict(failure error) bool { return strings.HasPrefix(anydriver.SQLStat
 // errSomeNoted rolls back a transaction that has found only some of its notes.
 var errSomeNoted = errors.New("some of the events were handled before")
 
-// onceAll inserts the notes, and calls fn with the new ones if there are any. splittable is false if the error
-// concerns every event, so that running a part of the batch would not help.
+// onceAll inserts the notes, and calls inserted with the new ones, and then fn if there are any. splittable is false if the
+// error concerns every event, so that running a part of the batch would not help.
 //
 // A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
 // but not all are new, as after a crash, a second transaction inserts them one by one.
-func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (splittable bool, err error) {
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, inserted func(anydriver.Conn, []Note) error,
+	fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (splittable bool, err error) {
 	insert := insertTogether[Tx]
 	var call handlerCall[Tx]
 	defer db.recoverAfterCommit(ctx, &call, &err)
@@ -176,6 +195,9 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 		noted, known, done := false, false, false
 		err = t.Run(ctx, func(tx Tx) error {
 			fresh, inbox, err := insert(ctx, t, notes)
+			if err == nil {
+				err = inserted(t.AnyDriver(), fresh)
+			}
 			if err != nil {
 				return fmt.Errorf("outbox: note a batch in the inbox: %w", db.Explain(err))
 			}

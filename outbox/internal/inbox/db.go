@@ -124,8 +124,12 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			return db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
 		noted, known, done := false, false, false
+		var found repeats
 		err = t.Run(ctx, func(tx Tx) error {
 			first, inbox, err := t.Insert(ctx, n)
+			if err == nil && !first {
+				found, err = readRepeats(ctx, t.AnyDriver(), n)
+			}
 			if err != nil {
 				return n.Failed(db.Explain(err))
 			}
@@ -162,7 +166,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		case known && sibling.FollowsEarlyCommit(ctx):
 			return errStillNoted
 		case err == nil && !call.ended, known: // an earlier run has committed, whatever becomes of this transaction
-			n.report(ctx, !known)
+			n.report(ctx, !known, found)
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == pgerrcode.SerializationFailure:
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.

@@ -6,6 +6,9 @@
 //	acquire a transaction ─▶ insert the note ─▶ run the handler, if the note is new ─▶ COMMIT
 //	(before the attempt)     (again after a serialization failure)
 //
+// If the note is of another event with the same key, the transaction reads it, so that the runner can tell a repeat from a
+// clash; see package action.
+//
 // [DB] runs these steps on a [Transaction] of any driver. [BatchHandler] takes them for several events in one
 // transaction.
 //

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"slices"
 	"strconv"
 	"sync"
 
@@ -86,19 +85,6 @@ func (n Note) digest() string {
 
 func (n Note) args(key string) []any {
 	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event), n.digest()}
-}
-
-// report tells the attempt that got ctx whether its success has inserted the note, or has found one.
-func (n Note) report(ctx context.Context, inserted bool) {
-	switch attempt := sibling.RecallOf(ctx); {
-	case attempt == nil, inserted && becameFence(ctx):
-	case inserted:
-		attempt.NoteEffect(n.key())
-	case n.Event.IdempotencyKey != "" && !n.byID:
-		keys := append(n.keysToTry(), "#"+n.Event.ID)
-		slices.Reverse(keys)
-		attempt.NoteRepeat(keys)
-	}
 }
 
 const (

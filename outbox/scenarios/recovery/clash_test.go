@@ -193,30 +193,17 @@ func TestReplayOfAClashOutlastsFailedAttempts(t *testing.T) {
 	})
 }
 
-func TestReusedKeyIsNoClashWithoutALossOfItsEvent(t *testing.T) {
+func TestStoredNoteWithoutChecksumsMakesNoClash(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		s.start(s.subscription())
-		purge := func(order int) {
-			exec(s.t, s.shop, `delete from mesh.outbox where aggregate_id = $1::int::text`, order)
-		}
-		s.place(9, 90)
-		s.expectAmounts(90)
-		purge(9)
-		s.place(9, 91)
-		s.expectAmounts(90)
-
-		exec(s.t, s.billing, `delete from entry`)
-		time.Sleep(2 * time.Minute)
-		s.loseOrders()
-		purge(9) // its note is older than the loss
-		s.place(9, 92)
-		exec(s.t, s.billing, `update mesh.inbox set digest = null where key = 'order-placed:2'`) // a stored note may lack it
-		s.place(2, 21)
-		s.expectAmounts(10, 20, 30, 40)
-		if failed := s.shop.Count(outbox.StatusFailed); failed > 0 {
-			s.t.Errorf("%d events are exhausted", failed)
-		}
+		s.place(1, 10)
+		s.expectAmounts(10)
+		s.purge()
+		exec(s.t, s.billing, `update mesh.inbox set digest = null`)
+		s.place(1, 11)
+		s.expectAmounts(10)
+		s.expectLog("1", "dropped as a repeat")
 	})
 }
 

@@ -275,13 +275,13 @@ func (c *recoverCall) printVanished(w io.Writer) {
 	}
 }
 
-// printClashes lists each new event beside the lost one, with the commands that decide it.
+// printClashes lists each new event beside the earlier one, with the commands that decide it.
 func (c *recoverCall) printClashes(w io.Writer) {
 	clashes := c.result.Clashes
 	if len(clashes) == 0 {
 		return
 	}
-	say(w, "Lost events have had the keys of %s. Their subscribers have handled the lost event, and not the new one:", quantity.Grouped(len(clashes), "new event"))
+	say(w, "Lost or purged events have had the keys of %s. Their subscribers have handled the earlier event, and not the new one:", quantity.Grouped(len(clashes), "new event"))
 	for _, clash := range clashes[:min(len(clashes), maxPrintedClashes)] {
 		say(w, "- %s: %s of %s/%s, key %s", clash.Subscription, clash.Type, clash.AggregateType, clash.AggregateID, clash.Key)
 		ids := "  new " + clash.EventID
@@ -289,7 +289,7 @@ func (c *recoverCall) printClashes(w io.Writer) {
 			ids += fmt.Sprintf(" (dead letter %d)", clash.DeadLetter)
 		}
 		if clash.LostEventID != "" {
-			ids += "\n  lost " + clash.LostEventID
+			ids += "\n  earlier " + clash.LostEventID
 		}
 		for line := range strings.Lines(ids) {
 			fmt.Fprintln(w, operate.Printable(strings.TrimSuffix(line, "\n")))

@@ -9,10 +9,14 @@ import (
 )
 
 // withWaits shows in a tree where its events still wait at a tap or a webhook endpoint, which only the timeline knows.
+// It also notes the events that were dropped as repeats.
 // Keep it like withWaits in the console's parts/tree.tsx.
 func withWaits(nodes []client.TraceNode, trace *client.Trace, notes map[string]string) (steps []client.TraceNode) {
 	waits := map[string][]int{} // the trace's items, by event
 	for i, item := range trace.Items {
+		if earlier, ok := item.Details["repeatOf"].(string); ok {
+			notes[item.EventId+"/"] = "dropped as a repeat of " + earlier // the id of the owner's step
+		}
 		if item.Details["waitsFor"] != nil {
 			waits[item.EventId] = append(waits[item.EventId], i)
 		}

@@ -105,6 +105,10 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         const whole = known.attempts?.find((a) => a.startedAt === i.at);
         const n = number(i, 'attempt') ?? Number(/^attempt (\d+)/.exec(i.summary)?.[1] ?? 1);
         const ok = i.status === 'succeeded';
+        if (said(i, 'repeatOf')) {
+          add(i, { shape: 'done', title: `Dropped by ${where} as a repeat`, text: `of event ${said(i, 'repeatOf')}, which had its key`, row: where, attempt: n, by: '' });
+          break;
+        }
         add(i, {
           shape: ok ? 'done' : 'failed', title: ok ? `Handled by ${where}` : `${where} failed, attempt ${n}${known.maxRetries && !i.subscription && n <= known.maxRetries ? ` of ${known.maxRetries}` : ''}`,
           text: said(i, 'instance') && `on ${said(i, 'instance')}`, took: number(i, 'durationMs'), row: where, attempt: n, by: i.subscription ?? '', ...(ok ? {} : { error: whole?.errorMessage || whole?.errorCode || error, stack: whole?.stack }),
