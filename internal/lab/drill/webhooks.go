@@ -112,7 +112,7 @@ func (d *drill) createEndpoints(ctx context.Context, receiverURL string) (ids []
 			continue
 		}
 		created, err := c.CreateWebhookEndpoint(ctx, client.WebhookEndpointInput{
-			Name: e.name, Url: receiverURL + "/" + e.name, Consumers: []string{e.consumer}, Ordered: e.ordered, Secret: rand.Text(),
+			Name: e.name, Url: receiverURL + "/" + e.name, Consumers: []string{e.consumer}, Ordered: e.ordered, AllTenants: true, Secret: rand.Text(),
 		})
 		if err != nil {
 			return nil, err
