@@ -2493,7 +2493,7 @@ paths:
     put:
       operationId: updateWebhookEndpoint
       tags: [webhook-endpoints]
-      description: "Without eventTypes the endpoint gets every type, and without headers it loses its headers. secret, match, transform, batchSize, tls and oauth are kept if left out; other settings return to their defaults. The answer's warnings name what was removed."
+      description: "Without eventTypes the endpoint gets every type that it is allowed, and without headers it loses its headers. secret, match, transform, batchSize, tls and oauth are kept if left out; other settings return to their defaults. The answer's warnings name what was removed."
       summary: "Put other settings in the place of its own; what is given as it is shown stays what it was, and so does the secret if none is given"
       x-permission: outbox:webhook-endpoint:update
       parameters:
@@ -5058,6 +5058,7 @@ components:
         disableAfterSeconds: {type: integer, minimum: -1, maximum: 31536000, description: 'of nothing but failures, at least 60; -1: never (default: 432000)'}
         tenant: {type: string, minLength: 1, description: 'it gets only events whose header tenant has this value, and of those only the types that are in the catalogue, or that an operator gives in eventTypes without *. Once set, it cannot be changed'}
         allTenants: {type: boolean, description: 'it gets the events of every tenant, as an owner does. With neither this nor tenant, a new endpoint gets only events without a tenant, and an update keeps the choice'}
+        nameTypes: {type: boolean, description: 'in an update by an operator: allow the tenant the types in eventTypes that have no *, even if eventTypes is unchanged'}
         ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed'}
         match: {type: object, maxProperties: 10, description: 'headers that an event must have. An update without it keeps it; {} removes it', additionalProperties: {type: string, maxLength: 256}, x-go-type-skip-optional-pointer: false}
         batchSize: {type: integer, minimum: 1, maximum: 100, description: 'above 1 the body is a JSON array of up to so many events. An update without it keeps it'}

@@ -146,9 +146,7 @@ func TestEndpointGetsTenantsEventsOnlyAfterAChoice(t *testing.T) {
 				t.Errorf("after the choice: level %q, warnings %q; want a notice, and the command", level, e.Warnings)
 			}
 			as[client.Job](s.server, s.token, "POST", path+"/replay", `{"missedOnly":true,"from":"`+e.Unsent.TenantsSince.Format(time.RFC3339)+`"}`, 202)
-			if level := s.missed(path); level != "" {
-				t.Errorf("after the resend: level %q, want none", level)
-			}
+			meshtest.Await(t, "the resend to end the report", func() bool { return s.missed(path) == "" })
 		}
 		one.gotOnly(t, "acme", plain, acme)
 		all.gotOnly(t, "the endpoint of all tenants", plain, acme, bolt)
@@ -253,6 +251,11 @@ func TestTenantGetsOnlyTypesThatAreNamedOrInTheCatalog(t *testing.T) {
 	})
 }
 
+// upgrade makes the events so far those from before tenants always travelled.
+func (s hookedShop) upgrade() {
+	runStatements(s.t, s.env, `update mesh.schema_addition set applied_at = now() where version >= 50`)
+}
+
 // storeWithoutChoice rewrites an endpoint in the stored form that has neither allTenants nor named.
 func (s hookedShop) storeWithoutChoice(id string, types ...string) {
 	s.t.Helper()
@@ -290,6 +293,7 @@ func TestStoredEndpointsKeepWhatTheyGet(t *testing.T) {
 	first := s.write("order.placed", "acme")
 	s.settle()
 	stop()
+	s.upgrade()
 	log := endpoints.Attempts{Mesh: s.m}
 	if err := log.Forget(t.Context(), ofPrefix.Id); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 // see [EventHeaderPrefix].
 func Owner(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(true, nil)
-	if err == nil && (len(cfg.Types) > 0 || cfg.Match != nil) {
+	if err == nil && (len(cfg.Types) > 0 || cfg.Match != nil || cfg.Admit != nil) {
 		err = &mesh.FieldError{Field: "types", Reason: "must be empty: an owner gets every event of its consumer"}
 	}
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {

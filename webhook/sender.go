@@ -43,6 +43,9 @@ func NewSender(cfg TapConfig, shared *Client, st State) (*Sender, error) {
 				s.lastUsed.Store(new(time.Now()))
 				s.running.Add(-1)
 			}()
+			if ok, err := cfg.admits(ctx, d); !ok {
+				return err
+			}
 			return h.deliver(ctx, d, &s.route.delivery, s.route.lane)
 		},
 	}

@@ -57,16 +57,21 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 			if !MatchesType(cfg.Types, d.Type) || cfg.Match != nil && !cfg.Match(&d.Event) {
 				return nil
 			}
-			if cfg.Admit != nil {
-				if ok, err := cfg.Admit(ctx, d); !ok {
-					return err
-				}
+			if ok, err := cfg.admits(ctx, d); !ok {
+				return err
 			}
 			return h.deliverWhenReady(ctx, d)
 		}))
 		s.MaxAttempts = cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)
 		return s
 	})
+}
+
+func (cfg *TapConfig) admits(ctx context.Context, d mesh.Delivery[[]byte]) (bool, error) {
+	if cfg.Admit == nil {
+		return true, nil
+	}
+	return cfg.Admit(ctx, d)
 }
 
 // handler returns a handler with cfg.Endpoint as its only endpoint.

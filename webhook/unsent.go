@@ -13,6 +13,7 @@ type Unsent struct {
 	TenantsSince time.Time `json:"tenantsSince,omitzero"` // events had a tenant, and nobody had chosen the endpoint's tenants
 	ChosenAt     time.Time `json:"chosenAt,omitzero"`     // when an operator chose them
 	Resent       bool      `json:"resent,omitempty"`      // an operator has resent those events, or has declined to
+	ResentBy     string    `json:"resentBy,omitempty"`    // the ids of the outboxes that have resent theirs, separated by spaces
 
 	Types      string    `json:"types,omitempty"`     // types that nobody had offered to the endpoint's tenant, separated by spaces
 	TypesSince time.Time `json:"typesSince,omitzero"` // zero once an operator has accepted that
@@ -28,14 +29,17 @@ func (u *Unsent) AddTenant(since time.Time) bool {
 	}
 	u.TenantsSince = since
 	u.Resent = false
+	u.ResentBy = ""
 	return true
 }
 
-// AddType adds an event whose type is not offered, and reports whether u changed. An accepted type changes nothing.
-func (u *Unsent) AddType(name string, since time.Time, all bool) bool {
+// AddType adds an event whose type is not offered, and reports whether u changed. listed says that the endpoint's
+// filter has exactly this type. An accepted type changes nothing, unless all types are withheld.
+func (u *Unsent) AddType(name string, since time.Time, listed, all bool) bool {
 	types := strings.Fields(u.Types)
-	isNew := !slices.Contains(types, name) && len(types) < maxUnsentTypes
-	if !isNew && !since.Before(u.TypesSince) {
+	isNew := !slices.Contains(types, name) && (listed || len(types) < maxUnsentTypes)
+	raisesAlarm := all && (!u.AllTypes || u.TypesSince.IsZero())
+	if !isNew && !raisesAlarm && !since.Before(u.TypesSince) {
 		return false
 	}
 	if isNew {

@@ -4658,6 +4658,9 @@ type WebhookEndpointInput struct {
 	Method WebhookEndpointInputMethod `json:"method,omitempty,omitzero"`
 	Name   string                     `json:"name"`
 
+	// NameTypes in an update by an operator: allow the tenant the types in eventTypes that have no *, even if eventTypes is unchanged
+	NameTypes bool `json:"nameTypes,omitempty,omitzero"`
+
 	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
 	Oauth *WebhookOAuth `json:"oauth,omitempty"`
 

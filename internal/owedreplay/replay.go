@@ -15,6 +15,9 @@ type Period struct {
 	Endpoint string    `json:"endpoint"` // the endpoint's id
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
+
+	CoversMissed bool `json:"coversMissed,omitempty"` // it has the events that were missed before the endpoint's tenants were chosen
+	MissedOnly   bool `json:"missedOnly,omitempty"`   // it has only events with a tenant
 }
 
 // Command returns the command line that replays the period.
@@ -81,7 +84,7 @@ func (r *Replay) purgedUntil(p Period, read purgeReader) (time.Time, error) {
 // coveredBy reports whether a replay of p counts. An operator may know that the endpoint had no backlog until later,
 // and so may start anywhere in the period. A tenant's replay must cover all of it.
 func (r *Replay) coveredBy(p Period, byTenant bool) bool {
-	if byTenant && p.Since.After(r.Since) {
+	if p.MissedOnly || byTenant && p.Since.After(r.Since) {
 		return false
 	}
 	return p.Since.Before(r.Until) && !p.Until.Before(r.Until)

@@ -85,6 +85,9 @@ func (s Store) Add(ctx context.Context, e *endpoints.Endpoint, st webhook.State)
 
 // PurgeNotes warns the operator if a replay of p may lack events that its endpoint is owed.
 func (s Store) PurgeNotes(ctx context.Context, p Period, read purgeReader) ([]string, error) {
+	if p.MissedOnly {
+		return missedPurgeNotes(p, read)
+	}
 	data, _, _, err := s.bucket.Get(ctx, keyPrefix+p.Endpoint)
 	r := decode(data)
 	if err != nil || r == nil || !r.coveredBy(p, false) {
@@ -100,6 +103,11 @@ func (s Store) PurgeNotes(ctx context.Context, p Period, read purgeReader) ([]st
 // NoteMade records that the outbox with the given ids has replayed a period. If that covers an owed replay, and no other
 // outbox has yet to make it, the replay ends, unless events were purged.
 func (s Store) NoteMade(ctx context.Context, p Period, outbox []string, byTenant bool, read purgeReader) error {
+	if p.CoversMissed {
+		if err := s.noteResent(ctx, p.Endpoint, outbox); err != nil {
+			return err
+		}
+	}
 	return s.change(ctx, p.Endpoint, func(old *Replay) (*Replay, error) {
 		if old == nil || !old.coveredBy(p, byTenant) {
 			return old, nil

@@ -2,7 +2,9 @@ package endpoints
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/internal/clockskew"
@@ -50,20 +52,28 @@ func (e *Endpoint) WhyNot(event *mesh.Event) string {
 	case e.Undecided():
 		return "it has a tenant: give the endpoint --tenant or --all-tenants with `jetmesh webhooks update`"
 	}
-	return "its type is not offered to tenants: name it with `jetmesh webhooks update --type`, or put it into the catalogue"
+	types := e.Types // the flag replaces the filter
+	if len(types) == 0 {
+		types = []string{"*"}
+	}
+	return fmt.Sprintf("its type is not offered to tenants: put it into the catalogue, or name it with `jetmesh webhooks update %s --type '%s'`",
+		e.ID, strings.Join(union(types, []string{event.Type}), "' --type '"))
 }
 
 // noteUnsent reports in the endpoint's state that an event passed its filters, but was not allowed. For a tenant's
-// endpoint that is normal, unless the endpoint gets nothing else, or may have got that type before it inherited its
-// types.
+// endpoint that is normal, unless the endpoint gets nothing else, lists that type, or may have got it before it
+// inherited its types.
 func (r *Runner) noteUnsent(ctx context.Context, e *Endpoint, d mesh.Delivery[[]byte]) error {
 	since := slices.MinFunc([]time.Time{writtenAt(&d.Event), r.m.Now()}, time.Time.Compare)
+	if since.Before(e.CreatedAt) { // a scheduled event's id is as old as its schedule
+		since = e.CreatedAt
+	}
 	since = since.Add(-clockskew.Servers).UTC().Truncate(time.Second)
 	var note func(*webhook.Unsent) bool
 	if e.Undecided() {
 		note = func(u *webhook.Unsent) bool { return u.AddTenant(since) }
-	} else if all := e.allowsNoType(); all || e.Inherited {
-		note = func(u *webhook.Unsent) bool { return u.AddType(d.Type, since, all) }
+	} else if all, listed := e.allowsNoType(), slices.Contains(e.Types, d.Type); all || listed || e.Inherited {
+		note = func(u *webhook.Unsent) bool { return u.AddType(d.Type, since, listed, all) }
 	}
 	if known := r.stateOf(e.ID).Unsent; note == nil || !note(&known) {
 		return nil

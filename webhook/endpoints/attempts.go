@@ -31,6 +31,7 @@ type Attempt struct {
 	Succeeded bool          `json:"succeeded"`
 	ErrorCode string        `json:"errorCode,omitempty"`
 	Error     string        `json:"error,omitempty"`
+	ToTenant  bool          `json:"toTenant,omitempty"` // the sender knew the endpoint as a tenant's
 
 	Request *Request  `json:"request,omitempty"` // nil if no request was made, or the attempt was stored without it
 	Halved  *[]string `json:"halved,omitempty"`  // see [webhook.Attempt.Halved]; a pointer keeps attempts comparable
@@ -88,19 +89,20 @@ func AttemptOf(a *webhook.Attempt) Attempt {
 type Attempts struct{ Mesh *mesh.Mesh }
 
 // Note appends an attempt to an endpoint's log. It does not wait for an ack.
-func (l Attempts) Note(endpoint string, a Attempt) { l.record(endpoint, a, false) }
+func (l Attempts) Note(endpoint string, a Attempt) { l.record(&Endpoint{ID: endpoint}, a, false) }
 
 // record appends an attempt to the log. If logsFailures is set, it also appends a failed attempt to the failure log.
-func (l Attempts) record(endpoint string, a Attempt, logsFailures bool) {
+func (l Attempts) record(e *Endpoint, a Attempt, logsFailures bool) {
+	a.ToTenant = e.Tenant != ""
 	data, err := json.Marshal(a)
 	if err == nil {
-		err = l.Mesh.Conn().Publish(l.Mesh.Names.AttemptSubject(endpoint), data)
+		err = l.Mesh.Conn().Publish(l.Mesh.Names.AttemptSubject(e.ID), data)
 	}
 	if err == nil && logsFailures && !a.Succeeded {
-		err = l.Mesh.Conn().Publish(hookstream.Of(l.Mesh.Names).FailureSubject(endpoint), data)
+		err = l.Mesh.Conn().Publish(hookstream.Of(l.Mesh.Names).FailureSubject(e.ID), data)
 	}
 	if err != nil {
-		l.Mesh.Logger().Debug().Err(err).Str("endpoint", endpoint).Msg("cannot store a webhook attempt in the delivery log")
+		l.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot store a webhook attempt in the delivery log")
 	}
 }
 

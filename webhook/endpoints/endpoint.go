@@ -35,6 +35,9 @@ type Endpoint struct {
 	AllTenants bool `json:"allTenants"` // never omitted: see UnmarshalJSON
 	// ByTenant says that the tenant asks for this creation or update, which then adds nothing to Named. It is not stored.
 	ByTenant bool `json:"-"`
+	// NameTypes says that an operator's update gives Types on purpose. They are then added to Named even if they are
+	// unchanged. It is not stored.
+	NameTypes bool `json:"-"`
 	// Match lists additional headers, with their values, that an event must have.
 	Match map[string]string `json:"match,omitempty"`
 	// Ordered sends the events of an aggregate one at a time, so a failed event blocks the later ones. It cannot be
@@ -45,14 +48,16 @@ type Endpoint struct {
 	// Transform is a CEL expression over event and data. Its value is sent in place of the payload; null sends nothing.
 	Transform string `json:"transform,omitempty"`
 
-	// The registry sets the next six fields.
+	// The registry sets the next seven fields.
 
+	// Narrowed is true if an update gave the endpoint its Tenant. Its log may then tell of events that are not the tenant's.
+	Narrowed bool `json:"narrowed,omitempty"`
 	// Named has the types that a tenant's endpoint may get besides the catalog's: those that an operator gave in Types
 	// without *, and those that it has inherited.
 	Named []string `json:"named,omitempty"`
 	// Inheriting is true while a tenant's endpoint that was stored without Named waits for [Registry.InheritTypes].
 	Inheriting bool `json:"inheriting,omitempty"`
-	// Inherited is true from then until an operator changes Types.
+	// Inherited is true from then on.
 	Inherited bool `json:"inherited,omitempty"`
 	// QueuedAt is the time from which published events go to the endpoint's queue. It is zero if the endpoint uses a
 	// durable instead.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -14,28 +15,27 @@ import (
 const maxLogged = 1000
 
 // InheritTypes lets the endpoints that are Inheriting keep the types that they have received, which their delivery logs
-// tell. The logs are short, so older may add types, by endpoint id: it gets each endpoint with the time of its last
-// request. older may be nil.
+// tell. The logs are short, so older may add types, by endpoint id. older may be nil.
 //
 // An admin server calls InheritTypes, and a [Runner] tries it if none does. It needs the admin role.
-func (r Registry) InheritTypes(ctx context.Context, older func(context.Context, map[*Endpoint]time.Time) (map[string][]string, error)) error {
+func (r Registry) InheritTypes(ctx context.Context, older func(context.Context, []*Endpoint) (map[string][]string, error)) error {
 	if err := r.directory.sync(ctx); err != nil {
 		return err
 	}
 	list, _ := r.directory.all()
 	list = slices.DeleteFunc(list, func(e *Endpoint) bool { return !e.Inheriting })
 	for group := range slices.Chunk(list, 1000) {
-		logged, lastRequest := map[string][]string{}, map[*Endpoint]time.Time{}
+		logged := map[string][]string{}
 		for _, e := range group {
 			var err error
-			if logged[e.ID], lastRequest[e], err = r.loggedTypes(ctx, e.ID); err != nil {
+			if logged[e.ID], err = r.loggedTypes(ctx, e.ID); err != nil {
 				return err
 			}
 		}
 		var more map[string][]string
 		if older != nil {
 			var err error
-			if more, err = older(ctx, lastRequest); err != nil {
+			if more, err = older(ctx, group); err != nil {
 				return err
 			}
 		}
@@ -52,24 +52,20 @@ func (r Registry) InheritTypes(ctx context.Context, older func(context.Context, 
 	return nil
 }
 
-// loggedTypes returns the types of an endpoint's logged requests, and the time of the last one. Pings do not count.
-func (r Registry) loggedTypes(ctx context.Context, id string) (types []string, last time.Time, err error) {
+// loggedTypes returns the types of an endpoint's logged requests. Pings do not count.
+func (r Registry) loggedTypes(ctx context.Context, id string) (types []string, err error) {
 	for _, failed := range []bool{false, true} {
 		attempts, _, err := Attempts{r.documents.Mesh}.Search(ctx, Query{Endpoint: id, Failed: failed}, maxLogged, 0)
 		if err != nil {
-			return nil, last, err
+			return nil, err
 		}
 		for _, a := range attempts {
-			if a.EventType == PingType || a.EventType == "" {
-				continue
-			}
-			types = append(types, a.EventType)
-			if a.StartedAt.After(last) {
-				last = a.StartedAt
+			if a.EventType != PingType && a.EventType != "" {
+				types = append(types, a.EventType)
 			}
 		}
 	}
-	return union(types, nil), last, nil
+	return union(types, nil), nil
 }
 
 // inheritAfter is how long a runner leaves InheritTypes to an admin server, which can also read the outbox.
@@ -81,9 +77,11 @@ func (r *Runner) inheritTypes(ctx context.Context) {
 	if !slices.ContainsFunc(list, func(e *Endpoint) bool { return e.Inheriting }) {
 		return
 	}
+	retry.Sleep(ctx, inheritAfter) // counted from here, because a restore brings such endpoints at any time
 	if err := r.registry.InheritTypes(ctx, nil); err != nil && ctx.Err() == nil {
 		r.logLimiter.Do(func() {
 			r.log.Error().Err(err).Msg("the events of tenants' webhook endpoints wait until an admin server has stored their types: start one")
 		})
+		retry.Sleep(ctx, time.Minute)
 	}
 }

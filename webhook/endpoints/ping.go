@@ -30,7 +30,7 @@ func Ping(ctx context.Context, m *mesh.Mesh, e Endpoint, client webhook.ClientCo
 		return Attempt{}, err
 	}
 	kept := AttemptOf(a)
-	Attempts{m}.record(e.ID, kept, logsFailures)
+	Attempts{m}.record(&e, kept, logsFailures)
 	return kept, nil
 }
 

@@ -155,7 +155,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		all.Go(func() { r.writer.Run(ctx) })
 	})
 	all.Go(func() {
-		for retry.Sleep(ctx, inheritAfter); ctx.Err() == nil; retry.Sleep(ctx, time.Minute) {
+		for range retry.NowAndEvery(ctx, 5*time.Second) {
 			r.inheritTypes(ctx)
 		}
 	})
@@ -277,7 +277,6 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	if e.Owner {
 		subs = webhook.Owner(cfg)
 	} else {
-		cfg.Admit = func(ctx context.Context, d mesh.Delivery[[]byte]) (bool, error) { return r.admit(ctx, e, d) }
 		cfg.Start.Since = e.CreatedAt
 		subs = webhook.Tap(cfg)
 		subs[0] = meshaccess.Private.Until(subs[0], e.QueuedAt)

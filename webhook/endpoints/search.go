@@ -17,6 +17,7 @@ import (
 type Query struct {
 	Endpoint          string               // an endpoint's id
 	Among             func(id string) bool // a filter on endpoint ids
+	Hide              func(*Attempt) bool  // leaves attempts out
 	Succeeded, Failed bool                 // Failed searches the failure log, which reaches further back
 	Status            int
 	EventID, Type     string   // EventID may also be a batch id
@@ -27,7 +28,7 @@ type Query struct {
 func (q *Query) matches(a *Attempt) bool {
 	return (!q.Succeeded || a.Succeeded) && (!q.Failed || !a.Succeeded) && cmp.Or(q.Status, a.Status) == a.Status &&
 		q.matchesEvent(a) && cmp.Or(q.Type, a.EventType) == a.EventType &&
-		!a.StartedAt.Before(q.From) && (q.To.IsZero() || a.StartedAt.Before(q.To))
+		!a.StartedAt.Before(q.From) && (q.To.IsZero() || a.StartedAt.Before(q.To)) && (q.Hide == nil || !q.Hide(a))
 }
 
 func (q *Query) matchesEvent(a *Attempt) bool {
@@ -112,8 +113,13 @@ type Stats struct {
 }
 
 // Stats computes an endpoint's statistics from its delivery log.
-func (l Attempts) Stats(ctx context.Context, endpoint string) (s Stats, err error) {
-	list, err := l.List(ctx, endpoint, 1000, 0)
+func (l Attempts) Stats(ctx context.Context, endpoint string) (Stats, error) {
+	return l.StatsOf(ctx, Query{Endpoint: endpoint})
+}
+
+// StatsOf is like [Attempts.Stats], but counts only the attempts that match q.
+func (l Attempts) StatsOf(ctx context.Context, q Query) (s Stats, err error) {
+	list, _, err := l.Search(ctx, q, maxLogged, 0)
 	if err != nil || len(list) == 0 {
 		return s, err
 	}

@@ -18,11 +18,15 @@ type sender struct {
 // configOf returns an endpoint's delivery settings, which are the same for a queue and for a durable.
 func (r *Runner) configOf(e *Endpoint) (webhook.TapConfig, error) {
 	transform, err := compile(e.Transform)
-	return webhook.TapConfig{
+	cfg := webhook.TapConfig{
 		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Endpoint: withHostRestrictions(e.Settings, r.cfg.Client), MaxAttempts: e.MaxRetries,
 		Ordered: e.Ordered, Batch: e.Batch, Transform: transform, Client: r.cfg.Client, Mesh: r.m, Metrics: r.cfg.Metrics, Logger: r.log,
-		Observe: func(a *webhook.Attempt) { Attempts{r.m}.record(e.ID, AttemptOf(a), r.logsFailures.Load()) },
-	}, err
+		Observe: func(a *webhook.Attempt) { Attempts{r.m}.record(e, AttemptOf(a), r.logsFailures.Load()) },
+	}
+	if !e.Owner {
+		cfg.Admit = func(ctx context.Context, d mesh.Delivery[[]byte]) (bool, error) { return r.admit(ctx, e, d) }
+	}
+	return cfg, err
 }
 
 // handlerOf returns the handler for a queue, or nil if its events must wait.
@@ -53,18 +57,7 @@ func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, erro
 	if err != nil {
 		return nil, err
 	}
-	s, err := webhook.NewSender(cfg, r.client, st)
-	if err != nil {
-		return nil, err
-	}
-	send := s.Handle
-	s.Handle = func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		if ok, err := r.admit(ctx, e, d); !ok {
-			return err
-		}
-		return send(ctx, d)
-	}
-	return s, nil
+	return webhook.NewSender(cfg, r.client, st)
 }
 
 // updateState passes a changed state to the endpoint's sender. If the endpoint was enabled or disabled, it discards the

@@ -60,6 +60,9 @@ func (r Registry) nameTypes(ctx context.Context, e, old *Endpoint) error {
 	e.Named = old.Named
 	e.Inheriting = old.Inheriting
 	e.Inherited = old.Inherited
+	e.Narrowed = old.Narrowed || old.ID != "" && old.Tenant != e.Tenant
+	given := e.NameTypes || old.Tenant == "" || !slices.Equal(e.Types, old.Types) // a change of another setting names nothing
+	e.NameTypes = false
 	if err := r.readCatalog(ctx, e); err != nil || e.Tenant == "" {
 		return err
 	}
@@ -72,10 +75,9 @@ func (r Registry) nameTypes(ctx context.Context, e, old *Endpoint) error {
 		}
 		return nil
 	}
-	if old.Tenant == "" || !slices.Equal(e.Types, old.Types) { // a change of another setting names nothing
-		kept := slices.DeleteFunc(slices.Clone(old.Named), func(t string) bool { return !e.WantsType(t) })
+	if given { // inherited types are in no filter, and stay
+		kept := slices.DeleteFunc(slices.Clone(old.Named), func(t string) bool { return slices.Contains(old.Types, t) })
 		e.Named = union(kept, e.exactTypes())
-		e.Inherited = false
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -15,18 +14,19 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// selectReceivedTypes stops at an endpoint's last request: a later event may be an internal one.
+// selectReceivedTypes stops at migration 50: an event that was written later may be internal, and still have a tenant.
 var selectReceivedTypes = `
 select distinct e.id, o.event_type
-from jsonb_to_recordset($1::text::jsonb) e (id text, tenant text, consumers text[], match jsonb, since timestamptz, until timestamptz)
+from jsonb_to_recordset($1::text::jsonb) e (id text, tenant text, consumers text[], match jsonb, since timestamptz)
 join {{schema}}.outbox o on ` + tenant.OfSQL("o.headers") + ` = e.tenant
-where o.consumer = any(e.consumers) and o.published_at between e.since and e.until and o.headers @> coalesce(e.match, '{}')`
+where o.consumer = any(e.consumers) and o.headers @> coalesce(e.match, '{}')
+	and o.created_at between e.since and (select applied_at from {{schema}}.schema_addition where version = 50)`
 
 // receivedTypes returns the types of the events that this outbox has sent to tenants' endpoints, by endpoint id.
-func (t *Reconciler) receivedTypes(ctx context.Context, lastRequest map[*endpoints.Endpoint]time.Time) (map[string][]string, error) {
+func (t *Reconciler) receivedTypes(ctx context.Context, list []*endpoints.Endpoint) (map[string][]string, error) {
 	var asked []map[string]any
-	for e, until := range lastRequest {
-		asked = append(asked, map[string]any{"id": e.ID, "tenant": e.Tenant, "consumers": e.Consumers, "match": e.Match, "since": e.CreatedAt, "until": until})
+	for _, e := range list {
+		asked = append(asked, map[string]any{"id": e.ID, "tenant": e.Tenant, "consumers": e.Consumers, "match": e.Match, "since": e.CreatedAt})
 	}
 	data, err := json.Marshal(asked)
 	if err != nil {

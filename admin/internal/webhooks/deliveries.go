@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
@@ -42,6 +43,7 @@ func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[cli
 		return handler.Out{}, err
 	}
 	q.CopyIDs = copyIDs(q.EventID, searched...)
+	q.Hide = hiddenAttempts(ctx, searched...)
 	var before uint64
 	if p.Cursor != "" {
 		if before, err = strconv.ParseUint(p.Cursor, 10, 64); err != nil || before == 0 {
@@ -58,6 +60,16 @@ func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[cli
 		answer.NextCursor = strconv.FormatUint(next, 10)
 	}
 	return handler.Out{Body: answer}, err
+}
+
+// hiddenAttempts hides from a tenant the requests that were made before an endpoint was the tenant's.
+func hiddenAttempts(ctx context.Context, list ...*endpoints.Endpoint) func(*endpoints.Attempt) bool {
+	if access.TenantOf(ctx) == nil {
+		return nil
+	}
+	return func(a *endpoints.Attempt) bool {
+		return !a.ToTenant && slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return e.Narrowed && e.ID == a.Endpoint })
+	}
 }
 
 // copyIDs returns the ids under which endpoints get a published event.
@@ -89,10 +101,11 @@ func among(list []*endpoints.Endpoint) func(string) bool {
 
 // GetWebhookStats returns the success rate and latency of an endpoint's latest requests.
 func (s *Handlers) GetWebhookStats(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	if _, _, err := s.matchCreatedEndpoint(ctx, r.Id, ""); err != nil {
+	e, _, err := s.matchCreatedEndpoint(ctx, r.Id, "")
+	if err != nil {
 		return handler.Out{}, err
 	}
-	st, err := endpoints.Attempts{Mesh: s.Mesh}.Stats(ctx, r.Id)
+	st, err := endpoints.Attempts{Mesh: s.Mesh}.StatsOf(ctx, endpoints.Query{Endpoint: e.ID, Hide: hiddenAttempts(ctx, &e)})
 	return handler.Out{Body: client.WebhookStats{
 		Attempts: st.Attempts, Succeeded: st.Succeeded, SuccessRate: float32(st.Succeeded) / float32(max(st.Attempts, 1)), Since: st.Since,
 		P50Ms: float32(render.Millis(st.P50)), P95Ms: float32(render.Millis(st.P95)), P99Ms: float32(render.Millis(st.P99)),

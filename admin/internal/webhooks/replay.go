@@ -30,6 +30,9 @@ func (s *Handlers) replayTarget(ctx context.Context, id string) (endpoints.Endpo
 	if err == nil && e.Owner {
 		err = problem.New(409, problem.CodeTransition, "the endpoint owns its consumer: use `jetmesh events replay --subscriber "+e.Consumers[0]+"`")
 	}
+	if err == nil && e.Inheriting {
+		err = problem.New(409, problem.CodeTransition, "an admin server has yet to store the types that the endpoint has received: try again in a minute")
+	}
 	return e, st, err
 }
 
@@ -125,7 +128,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		doc.Kind = string(client.ReplayDeadLetters)
 		selected = func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{Subscription: name}, func(d mesh.DeadLetter) error {
-				if d.DiedAt.Before(b.From) || !d.DiedAt.Before(to) {
+				if d.DiedAt.Before(b.From) || !d.DiedAt.Before(to) || access.TenantOf(ctx) != nil && !e.Wants(&d.Event) { // it may be another tenant's, or internal
 					return nil
 				}
 				return take(jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: name})
@@ -133,10 +136,11 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		}
 	}
 	withoutCopy := 0
-	if !b.FailedOnly && !b.MissedOnly {
-		doc.Period = &owedreplay.Period{Endpoint: e.ID, Since: b.From, Until: to}
-	}
-	if !b.FailedOnly {
+	if u := st.Unsent; !b.FailedOnly {
+		doc.Period = &owedreplay.Period{
+			Endpoint: e.ID, Since: b.From, Until: to, MissedOnly: b.MissedOnly,
+			CoversMissed: !u.ChosenAt.IsZero() && !b.From.After(u.TenantsSince) && !to.Before(u.ChosenAt),
+		}
 		if withoutCopy, err = hooktaps.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
 			return handler.Out{}, err
 		}
@@ -163,28 +167,11 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		body.Notes = append(body.Notes, notes...)
 		out.Body = body
 	case client.Job:
-		if err == nil && !b.FailedOnly {
-			s.noteResent(ctx, name, st.Unsent, b.From, to)
-		}
 		body.WithoutCopy = withoutCopy
 		body.Notes = append(body.Notes, notes...)
 		out.Body = body
 	}
 	return out, err
-}
-
-// noteResent ends the report of tenants' events that an endpoint has missed, if a job over [from, to) covers them.
-func (s *Handlers) noteResent(ctx context.Context, subscription string, u webhook.Unsent, from, to time.Time) {
-	if u.ChosenAt.IsZero() || from.After(u.TenantsSince) || to.Before(u.ChosenAt) {
-		return
-	}
-	err := s.EndpointStates.ChangeUnsent(ctx, subscription, endpoints.StateKey, func(u *webhook.Unsent) bool {
-		u.Resent = true
-		return true
-	})
-	if err != nil { // the job runs, and the report only stays
-		s.Mesh.Logger().Debug().Err(err).Str("subscription", subscription).Msg("cannot note that a webhook endpoint's missed events are resent")
-	}
 }
 
 // replayForTenant starts a tenant's replay. So that tenants cannot hold up operators' jobs, each gets one small job at

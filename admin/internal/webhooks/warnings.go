@@ -72,7 +72,7 @@ func widens(e, before *endpoints.Endpoint) bool {
 func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (warnings []string) {
 	old := &before.Settings
 	if b.EventTypes == nil && len(before.Types) > 0 {
-		warnings = append(warnings, "PUT without eventTypes has removed the filter "+strings.Join(before.Types, ", ")+": the endpoint now gets every type")
+		warnings = append(warnings, "PUT without eventTypes has removed the filter "+strings.Join(before.Types, ", ")+": the endpoint now gets every type that it is allowed")
 	}
 	if b.Headers == nil && len(old.Headers) > 0 {
 		warnings = append(warnings, "PUT without headers has removed "+strings.Join(slices.Sorted(maps.Keys(old.Headers)), ", ")+": send them again with their values")

@@ -28,8 +28,9 @@ func (e Endpoint) unsentReports() (found []Condition) {
 		found = append(found, Condition{
 			State: Missed, Level: attentionIf(u.AllTypes), Since: u.TypesSince, Endpoint: e.ID,
 			Evidence: "was not sent events that nobody had offered to its tenant: " + strings.Join(types, ", "),
-			Remedy: fmt.Sprintf("if the tenant may have a type, put it into the catalogue or name it with `jetmesh webhooks update %s --type`, "+
-				"and run `jetmesh webhooks resend %[1]s --since %s --all-outboxes`; `jetmesh webhooks enable %[1]s` clears this", e.ID, since),
+			Remedy: fmt.Sprintf("if the tenant may have a type, put it into the catalogue, or add it to the present filter with `jetmesh webhooks update %s --type`: "+
+				"repeat the flag for each type of the filter, or give --type '*' too if there is none. Then run "+
+				"`jetmesh webhooks resend %[1]s --since %s --all-outboxes`; `jetmesh webhooks enable %[1]s` clears this", e.ID, since),
 			Facts: map[string]any{"withheldSince": u.TypesSince, "withheldTypes": types},
 		})
 	}

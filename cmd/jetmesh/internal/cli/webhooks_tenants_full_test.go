@@ -37,6 +37,7 @@ func TestFirstEndpointAsksForATenantAndGetsWhatItMissed(t *testing.T) {
 	}
 	says("missed tenants' events since", "webhooks", "show", id)
 	says("nobody has chosen", "overview")
+	says("nobody has chosen", "doctor", "--timeout", "1m", "--nats-url", o.NC.ConnectedUrl(), "--database-url", o.Pool.Config().ConnString())
 
 	o.expect(exitUsage, "", "not both", "webhooks update acme --tenant acme --all-tenants")
 	o.expect(exitOK, "was updated", "--missed", "webhooks update acme --tenant acme")

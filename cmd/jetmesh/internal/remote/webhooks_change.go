@@ -269,6 +269,7 @@ func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 			}
 			e := unchangedInput(before.Value)
 			e.Secret = text
+			e.NameTypes = cmd.Flags().Changed("type") || cmd.Flags().Changed("topic")
 			if err := f.apply(cmd, &e); err != nil {
 				return err
 			}

@@ -43,9 +43,9 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 		}
 		return operate.PrintJSON(c.out, answer.Body)
 	})
-	remove := newAction(s, eventTypeResource, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
+	remove := newAction(s, eventTypeResource, action{name: "rm", short: "Remove event types from the catalogue; tenants then get them only where an operator has named them",
 		describe: func(*operate.Table, any) string {
-			return "was removed from the catalogue, but endpoints still receive its events: to stop that, use `jetmesh webhooks update --type`"
+			return "was removed from the catalogue: a tenant's endpoint gets it only if `jetmesh webhooks show` lists it as allowed, and other endpoints still receive its events"
 		},
 		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {
 			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.idempotencyKey(name)})
