@@ -43,6 +43,9 @@ import (
 func (c Client[Tx]) InTx(ctx context.Context, fn func(ctx context.Context, tx Tx) error) error {
 	traced := func(ctx context.Context, tx Tx) error {
 		conn, err := c.conn(tx)
+		if err == nil {
+			err = inbox.PassSuffix(ctx, conn)
+		}
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
@@ -201,6 +202,9 @@ func (edit Edit) applyTo(original *Row) mesh.Event {
 		e.Headers[subscribers.OriginalHeader] = cmp.Or(e.Headers[subscribers.OriginalHeader], first)
 	}
 	e.Headers[HeaderReplaces] = original.ID
+	if original.ErrorCode == action.CodeClash { // its run makes the earlier event's keys, like a replay's
+		e.Headers[action.Header] = string(action.SuffixOf(&original.Event, cmp.Or(e.Headers[mesh.PublishedIDHeader], original.ID)))
+	}
 	if key := original.IdempotencyKey; key != "" && e.IdempotencyKey == "" {
 		const maxKey = 128
 		suffix := "/edit-" + e.ID[len(e.ID)-12:]

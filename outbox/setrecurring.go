@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/errortext"
@@ -26,7 +27,7 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 		return err
 	}
 	inbox.NoteWrite(ctx)
-	c.headers.Fill(ctx, &r.Event)
+	c.headers.Fill(travel.With(ctx, action.Header, ""), &r.Event) // the occurrences follow from no clash
 	r.Event.Headers = store.WithoutOwnHeaders(r.Event.Headers)
 	definition, err := r.definition()
 	if err == nil {

@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	actions "jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -83,6 +85,11 @@ func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach
 
 // write is the body of the business transaction.
 func (r *run) write(ctx context.Context, tx pgx.Tx) error {
+	if suffix := travel.Suffix(ctx); suffix != "" && tx != nil {
+		if _, err := tx.Exec(ctx, actions.SetSuffix, string(suffix)); err != nil {
+			return err
+		}
+	}
 	switch {
 	case r.loggedSteps > 0:
 		if err := r.log.Decide(ctx, tx, r.header.sagaRef, r.lastCall); err != nil {

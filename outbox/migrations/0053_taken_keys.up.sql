@@ -5,6 +5,7 @@ declare
 #variable_conflict use_variable
 declare
     reserve constant integer := 4096; -- of max_payload, for the headers of replays and dead letters
+    suffix constant text := current_setting('jetmesh.clash', true);
     problems text[];
     size integer;
     outbox_state record;
@@ -13,6 +14,15 @@ begin
     payload := coalesce(payload, '');
     idempotency_key := nullif(idempotency_key, '');
     headers := coalesce(nullif(headers, 'null'), '{}');
+    -- The run of a replayed clash sets its keys apart, as outbox.Client does. A recurring event's occurrences have keys of their own.
+    if suffix ~ '^[0-9]{12}$' and jsonb_typeof(headers) = 'object' and headers -> 'jetmesh-recurring' is null then
+        headers := headers || jsonb_build_object('jetmesh-clash', suffix);
+        id := case when substr(id::text, 15, 1) in ('3', '5') then (left(id::text, 24) || suffix)::uuid else id end;
+        if {{schema}}.write_key_problem(idempotency_key) is null and strpos(idempotency_key, ':clash-' || suffix) = 0 then
+            idempotency_key := case when length(idempotency_key) <= 109 then idempotency_key
+                else left(idempotency_key, 76) || ':' || left(encode(sha256(convert_to(idempotency_key, 'UTF8')), 'hex'), 32) end || ':clash-' || suffix;
+        end if;
+    end if;
     content_type := coalesce(nullif(content_type, ''), 'application/json');
     traceparent := nullif(traceparent, '');
     tracestate := nullif(tracestate, '');
@@ -115,6 +125,7 @@ end $body$;
 #variable_conflict use_variable
 declare
     reserve constant integer := 4096; -- of max_payload, for the headers of replays and dead letters
+    suffix constant text := current_setting('jetmesh.clash', true);
     by_key_or_id constant text := ' where idempotency_key = $1 or id = $2 order by idempotency_key = $1 desc nulls last limit 1';
     problems text[];
     size integer;
@@ -124,6 +135,15 @@ begin
     payload := coalesce(payload, '');
     idempotency_key := nullif(idempotency_key, '');
     headers := coalesce(nullif(headers, 'null'), '{}');
+    -- The run of a replayed clash sets its keys apart, as outbox.Client does. A recurring event's occurrences have keys of their own.
+    if suffix ~ '^[0-9]{12}$' and jsonb_typeof(headers) = 'object' and headers -> 'jetmesh-recurring' is null then
+        headers := headers || jsonb_build_object('jetmesh-clash', suffix);
+        id := case when substr(id::text, 15, 1) in ('3', '5') then (left(id::text, 24) || suffix)::uuid else id end;
+        if {{schema}}.write_key_problem(idempotency_key) is null and strpos(idempotency_key, ':clash-' || suffix) = 0 then
+            idempotency_key := case when length(idempotency_key) <= 109 then idempotency_key
+                else left(idempotency_key, 76) || ':' || left(encode(sha256(convert_to(idempotency_key, 'UTF8')), 'hex'), 32) end || ':clash-' || suffix;
+        end if;
+    end if;
     content_type := coalesce(nullif(content_type, ''), 'application/json');
     traceparent := nullif(traceparent, '');
     tracestate := nullif(tracestate, '');

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
@@ -139,7 +140,17 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 	default:
 		return nil
 	}
+	ofEvent := travel.Suffix(ctx)
 	ctx = travel.Only(ctx, r.Flow.Headers)
+	if suffix := travel.Suffix(ctx); suffix != ofEvent {
+		conn, _, err := outboxaccess.Private.Open(h.Outbox, tx)
+		if err == nil {
+			_, err = conn.Exec(ctx, action.SetSuffix, string(suffix))
+		}
+		if err != nil {
+			return err
+		}
+	}
 	if err := outboxaccess.Private.BeforeHandler(ctx, h.Outbox, tx); err != nil {
 		return err
 	}

@@ -15,6 +15,9 @@ import (
 // CodeClash is the error code of an event whose key another action has had. It is stored in rows and records.
 const CodeClash = "key_clash"
 
+// CommandsConsumer is the consumer of the events that carry commands.
+const CommandsConsumer = "jetmesh-commands"
+
 // RepeatNote and the earlier event's id are the message of an attempt whose event an inbox has dropped. It is stored.
 const RepeatNote = "dropped as a repeat of "
 

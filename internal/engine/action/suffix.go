@@ -12,6 +12,9 @@ import (
 // Header holds the [Suffix] in the context of a replayed clash, and in everything that follows from its run. It is stored.
 const Header = "jetmesh-clash"
 
+// SetSuffix is the statement that gives the [Suffix] $1 to the SQL functions, until the transaction ends.
+const SetSuffix = `select set_config('jetmesh.clash', $1, true)`
+
 // A Suffix sets the keys that follow from a replayed clash apart from those of the earlier event. It is 12 digits, or ""
 // outside such a run. Digits fit into a UUID, and sort before letters in every collation.
 type Suffix string
@@ -57,7 +60,7 @@ func (s Suffix) Key(key string) string {
 	return Stem(key) + string(s)
 }
 
-// Stem returns what precedes the digits of any suffix of a key.
+// Stem returns what precedes the digits of any suffix of a key. The SQL functions write and publish compute the same.
 func Stem(key string) string {
 	if len(key) > maxStem {
 		hash := fmt.Sprintf(":%.16x", sha256.Sum256([]byte(key)))

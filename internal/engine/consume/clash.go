@@ -45,10 +45,15 @@ func (d *delivery) overridesClash() bool {
 
 // suffix returns the suffix for the keys that the event's handler writes, or "".
 func (d *delivery) suffix() string {
-	if d.overridesClash() {
-		return string(action.SuffixOf(&d.event, d.Origin().ID))
+	inherited := d.event.Headers[action.Header]
+	if !d.overridesClash() {
+		return inherited
 	}
-	return d.event.Headers[action.Header]
+	// If only a flow's id has clashed, the event keeps the suffix of its siblings, which may start the same flow.
+	if inherited != "" && d.record.ClashesWith == "" && d.event.Consumer != action.CommandsConsumer {
+		return inherited
+	}
+	return string(action.SuffixOf(&d.event, d.Origin().ID))
 }
 
 func (d *delivery) withSuffix(ctx context.Context) context.Context {

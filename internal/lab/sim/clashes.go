@@ -80,9 +80,10 @@ const (
 var orderPlaced = mesh.Topic[payload]{Type: "shop.placed", AggregateType: "purchase"}
 
 type shopState struct {
-	orders  []*placedOrder
-	choices map[string]string // by mark: what the operator does with its clashes
-	decided map[string]bool   // the marks for which that has succeeded
+	reusedKey bool
+	orders    []*placedOrder
+	choices   map[string]string // by mark: what the operator does with its clashes
+	decided   map[string]bool   // the marks for which that has succeeded
 }
 
 // A placedOrder is one event of the shop. A client's retry has the mark and the number of the first.
@@ -173,6 +174,8 @@ func reuseKey(w *world, l line) bool {
 	if l.arg("as") == "retry" {
 		next.mark = first.mark
 	}
+	state := stateOf[shopState](w)
+	state.reusedKey = state.reusedKey || forgotten
 	return forgotten && w.place(next)
 }
 

@@ -231,7 +231,7 @@ func checkNoAlarm(w *world, overview client.Overview) {
 		if c.ErrorCode == restoredCause && strings.Contains(c.Text, awaitsRepair) && r != nil && len(w.standstills(w.observe(), r)) == 0 {
 			w.fail("false-alarm", "overview", "%s must go on after a restore, but it says: %s", c.Subscription, c.Text)
 		}
-		if (c.ErrorCode == rewoundCause || c.ErrorCode == action.CodeClash) && len(w.losses()) == 0 {
+		if (c.ErrorCode == rewoundCause || c.ErrorCode == action.CodeClash && !stateOf[shopState](w).reusedKey) && len(w.losses()) == 0 {
 			w.fail("false-alarm", "overview", "no outbox was restored, but it says: %s", c.Text)
 		}
 	}

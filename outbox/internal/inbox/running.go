@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 )
 
@@ -31,6 +33,9 @@ type levelKey[Tx any] struct{ of *Running[Tx] }
 
 // whileRunning calls a handler, and meanwhile lets [CallOf] and [NoteWrite] find its transaction.
 func (db *DB[Tx]) whileRunning(ctx context.Context, t Transaction[Tx], tx Tx, handler func() error) error {
+	if err := PassSuffix(ctx, t.AnyDriver()); err != nil {
+		return err
+	}
 	c := acquired[Tx](ctx)
 	if c == nil {
 		return handler()
@@ -45,6 +50,14 @@ func (db *DB[Tx]) whileRunning(ctx context.Context, t Transaction[Tx], tx Tx, ha
 		r.ended.Store(true)
 	}()
 	return handler()
+}
+
+// PassSuffix gives the suffix of a replayed clash, if ctx has one, to the SQL functions that the transaction calls.
+func PassSuffix(ctx context.Context, tx anydriver.Conn) (err error) {
+	if suffix := travel.Suffix(ctx); suffix != "" {
+		_, err = tx.Exec(ctx, action.SetSuffix, string(suffix))
+	}
+	return err
 }
 
 // A Call is a [Running] of any transaction type.

@@ -1,6 +1,9 @@
 package store
 
-import "jetmesh/mesh"
+import (
+	"jetmesh/internal/engine/action"
+	"jetmesh/mesh"
+)
 
 // CommandsConsumer is the consumer of compensation commands that were written in a transaction. Its handler, the
 // bridge, stores each command in a JetStream bucket, and the row becomes dispatched. Losing the bucket would then lose
@@ -12,7 +15,7 @@ import "jetmesh/mesh"
 // command-expires.
 //
 // The bridge and the sweeps of package command report through [wire.Outcome].Command.
-const CommandsConsumer = "jetmesh-commands"
+const CommandsConsumer = action.CommandsConsumer
 
 // MaxReadBytes bounds the payload bytes that one read of outbox rows returns.
 const MaxReadBytes = 8 << 20

@@ -201,3 +201,53 @@ func TestFlowOfAClashWaitsForTheEndOfTheEarlierFlow(t *testing.T) {
 		f.expectArrivals("done 1", "done 1", "packed 1", "packed 1")
 	})
 }
+
+// The second call of each pair must find the first one's key.
+func TestEventsThatAClashWritesInSQLArriveUnderTheSameKeys(t *testing.T) {
+	withFollowUps(t, func(f followUps) {
+		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error {
+			short, long, named := mail("short", order), mail("long", order), mailed.New(order, "named")
+			long.IdempotencyKey += strings.Repeat("x", 120-len(long.IdempotencyKey))
+			named.ID = uuid.NewSHA1(uuid.NameSpaceURL, []byte(order)).String()
+			for _, e := range []mesh.Event{short, long, named} {
+				const write = `select mesh.write('mailer', 'mail', 'order', $1, $2::bytea, idempotency_key => $3, id => nullif($4, '')::uuid)`
+				if _, err := tx.Exec(ctx, write, order, e.Payload, e.IdempotencyKey, e.ID); err != nil {
+					return err
+				}
+			}
+			_, err := tx.Exec(ctx, `select mesh.publish('invoice.issued', 'order', $1, '"1"', idempotency_key => 'invoice:1'),
+				mesh.schedule(now() + '1 s', 'mailer', 'mail', 'order', $1, '"later"', idempotency_key => 'later:1')`, order)
+			written, errGo := f.box.Write(ctx, tx, short, long, named)
+			if slices.ContainsFunc(written, func(w outbox.Written) bool { return !w.Existed }) {
+				f.t.Error("Go and SQL have given an event different keys")
+			}
+			return errors.Join(err, errGo)
+		}), outbox.Handle(f.box, invoiced.Subscriber("books", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[string]) error {
+			return f.write(ctx, tx, mail("invoice", d.Data))
+		}))
+		f.reuseNumber()
+		f.expectArrivals("invoice 1", "invoice 1", "later 1", "later 1", "long 1", "long 1", "named 1", "named 1", "short 1", "short 1")
+	})
+}
+
+func TestEditedClashKeepsItsFollowUpAndPassesNothingToASchedule(t *testing.T) {
+	withFollowUps(t, func(f followUps) {
+		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error {
+			monthly := outbox.Recurring{Name: "bill:" + order, Cron: "0 6 28 2 *", Event: mailed.New(order, "bill")}
+			return errors.Join(f.write(ctx, tx, mail("invoice", order)), f.box.SetRecurring(ctx, tx, monthly))
+		}))
+		f.place(1, 10)
+		time.Sleep(10 * time.Second)
+		f.purge()
+		f.place(1, 11)
+		time.Sleep(5 * time.Second)
+		op := f.shopOperator()
+		_, err := op.Replace(f.t.Context(), f.clashes(op)[0].EventID, outbox.Edit{Payload: []byte("12")}, outbox.Action{})
+		requireNoError(f.t, err)
+		time.Sleep(10 * time.Second)
+		f.expectArrivals("invoice 1", "invoice 1")
+		if headers := scan[string](f.t, f.billing, `select headers::text from mesh.recurring`); headers != "{}" {
+			f.t.Errorf("the schedule has the headers %s", headers)
+		}
+	})
+}

@@ -67,7 +67,7 @@ asks, and then does what is needed:
     transactional handlers have lost. They go on if this command is interrupted.
   - It lists the events that this database had sent, and no longer has.
   - It names those who get such an event twice when a handler writes it again.
-  - It lists the new events that a subscriber has not handled, because a lost one had their key.
+  - It lists the new events that a subscriber has not handled, because an earlier one had their key.
   - It tells the database's flows of the undos that they had sent, and have forgotten.
   - It creates lost streams, and restores pauses, tokens, notification rules and webhook endpoints.
 
