@@ -45,7 +45,7 @@ func refill(w *world, l line) bool {
 		for _, row := range before {
 			if row.Consumer == r.name && row.Status == client.EventStatusDispatched && !row.Unowned {
 				expected := stateOf[[]refilled](w)
-				*expected = append(*expected, refilled{r, row.TraceId, began})
+				*expected = append(*expected, refilled{r, row.TraceId, began, len(handled.effectsOf(r.name, row.TraceId))})
 			}
 		}
 	}
@@ -54,9 +54,10 @@ func refill(w *world, l line) bool {
 
 // A refilled event was handled by its owner, whose note an operator has then deleted.
 type refilled struct {
-	reader *reader
-	mark   string
-	at     time.Time
+	reader  *reader
+	mark    string
+	at      time.Time
+	effects int // that were committed by then
 }
 
 // checkRefills: such an event runs again, if only by an earlier refill that is still under way. Only a lost store can lose a refill, since its row stays settled.
@@ -68,9 +69,10 @@ func checkRefills(w *world, f *facts) {
 		}
 		_, erased := (*stateOf[erasedMarks](w))[x.mark]
 		excused := w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || r.name == "report" && w.rebuilt() || erased
+		committedSince := len(f.effectsOf(r.name, x.mark)) > x.effects
 		succeededSince := func(run run) bool {
-			mayCommitLate := w.hit(run.ended, run.ended.Add(time.Millisecond), run.process) && w.hit(x.at, x.at, run.process)
-			return run.succeeded && (run.ended.After(x.at) || run.batchEnded.After(x.at) || mayCommitLate)
+			committedLate := committedSince && w.hit(run.ended, run.ended.Add(time.Millisecond), run.process) && w.hit(x.at, x.at, run.process)
+			return run.succeeded && (run.ended.After(x.at) || run.batchEnded.After(x.at) || committedLate)
 		}
 		if w.checks("unrefilled", excused, x.mark, x.at) && !slices.ContainsFunc(f.runsOf(r.name, x.mark), succeededSince) {
 			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not succeeded since", x.mark, w.clock(x.at))
