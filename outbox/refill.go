@@ -176,22 +176,24 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 		if err != nil {
 			return done, err
 		}
-		recorded := 0
-		if tap {
-			recorded, err = o.setTapGenerations(ctx, subscription, batch, opts)
-		} else {
-			batch, err = o.raiseGenerations(ctx, subscription, slices.DeleteFunc(batch, func(r Row) bool { return superseded[r.ID] }))
-		}
-		done.Recorded += recorded
-		if err != nil {
-			return done, err
-		}
+		batch = slices.DeleteFunc(batch, func(r Row) bool { return !tap && superseded[r.ID] })
+		// The notes go first, so that the generations exceed those of all runs that have written them.
 		if opts.ForgetNotes {
-			n, err := inbox.forgetNotes(ctx, subscription, batch)
+			n, err := o.forgetRefilled(ctx, inbox, &s, batch)
 			done.Forgotten += n
 			if err != nil {
 				return done, err
 			}
+		}
+		recorded := 0
+		if tap {
+			recorded, err = o.setTapGenerations(ctx, subscription, batch, opts)
+		} else {
+			batch, err = o.raiseGenerations(ctx, subscription, batch)
+		}
+		done.Recorded += recorded
+		if err != nil {
+			return done, err
 		}
 		var events []mesh.Event
 		for _, r := range batch {
@@ -217,6 +219,17 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
 	}
+}
+
+// forgetRefilled deletes the notes of a batch, except of the events that an owner's refill leaves out.
+func (o Operator) forgetRefilled(ctx context.Context, inbox Database, s *mesh.SubscriptionState, batch []Row) (n int, err error) {
+	if s.Kind != mesh.KindTap {
+		batch, err = o.raiseGenerations(ctx, s.Name, slices.Clone(batch))
+		if err != nil {
+			return 0, err
+		}
+	}
+	return inbox.forgetNotes(ctx, s.Name, batch)
 }
 
 // selectLastLeftOut finds when the last event was settled that a refill from $2 leaves out, or that was purged. The time of

@@ -17,7 +17,7 @@ const (
 	RecordDispatched = "dispatched" // closed: a later attempt succeeded, or an operator marked it as handled
 	RecordSkipped    = "skipped"    // closed: an operator skipped the event
 	RecordReplaying  = "replaying"  // an operator asked for another attempt, which has not ended
-	RecordStarted    = "started"    // the event never failed, but was redelivered and its handler has not ended
+	RecordStarted    = "started"    // the event was redelivered or refilled, and has no result in this generation
 )
 
 // A Record holds the failure state of one event in one subscription, in the KV bucket mesh-failures under

@@ -137,7 +137,7 @@ func (d *delivery) admit(ctx context.Context) bool {
 		return false
 	}
 	admit := d.awaitLimit
-	if d.meta.NumDelivered > 1 || d.functionIsDue() {
+	if d.countsStart() || d.beginsRefill() {
 		admit = d.recordStart
 	}
 	if !admit(ctx) {
@@ -355,8 +355,18 @@ const (
 	crashLoopStarts    = 5
 )
 
-// recordStart records in the failure record that a redelivered event's handler starts. If the handler kills its
-// process, these starts are the only evidence.
+// countsStart reports whether the run counts in the record's Starts. If a handler kills its process, these starts are the
+// only evidence.
+func (d *delivery) countsStart() bool { return d.meta.NumDelivered > 1 || d.functionIsDue() }
+
+// beginsRefill reports whether the run is a refill's, whose generation the failure record lacks. The record must get it
+// before the handler starts. Otherwise the next refill would choose the same generation, and this run's success would
+// answer for both.
+func (d *delivery) beginsRefill() bool {
+	return d.record != nil && d.record.Generation < d.event.Generation && d.isRefill()
+}
+
+// recordStart records in the failure record that the event's handler starts.
 func (d *delivery) recordStart(ctx context.Context) bool {
 	for {
 		rec := d.currentRecord()
@@ -377,7 +387,9 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 			return false
 		}
 		rec = d.currentRecord()
-		rec.Starts++
+		if d.countsStart() {
+			rec.Starts++
+		}
 		var result storeResult
 		d.askNATS(func() { result = d.storeRecord(ctx, rec) })
 		switch result {

@@ -67,7 +67,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	d.failIfBlockedByHungHandler(f)
 	d.notePostponement(f)
 	switch {
-	case f == nil && d.record == nil && uninterrupted:
+	case f == nil && d.record == nil && (uninterrupted || d.isRefill()): // a record would also answer for a later refill
 		o := d.outcome()
 		o.Duration = took
 		o.Message = bounds.Clip(d.note, bounds.MaxErrorText)

@@ -16,6 +16,9 @@
 //	ForReopening    a restore of a subscriber's data    stays           stays             row
 //	ForRedelivery   a loss in the outbox's database     stays           stays             row
 //
+// If an event has a record, the handler's process stores a refill's generation there before the run. So a refill that
+// deletes a note, and then reads the record, exceeds every run that may have written that note.
+//
 // The last two rules do send an exhausted event again if the effect of its OnExhausted may be lost.
 //
 // Changes that look at only the row or only the record, such as a handover, need no rule: they add one.

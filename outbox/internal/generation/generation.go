@@ -27,12 +27,15 @@ func ForOwnerRefill(row int, rec *mesh.Record) (next int, send bool) {
 
 // ForTapRefill returns the generation in which a tap gets an event again, and whether the record's final result will keep
 // the handler from running. The row's generation does not count, because it belongs to the owner. A tap's refill fills
-// a gap, so it overrules a recorded success only if the operator has asked to forget what the tap handled.
+// a gap, so it overrules a success only if the operator has asked to forget what the tap handled. That includes a success
+// which is not recorded yet.
 func ForTapRefill(rec *mesh.Record, forgetNotes bool) (next int, recorded bool) {
 	switch {
+	case rec == nil && forgetNotes:
+		return 1, false
 	case rec == nil:
 		return 0, false
-	case forgetNotes && store.HandlerSucceeded(rec):
+	case forgetNotes && (store.HandlerSucceeded(rec) || !rec.Closed() && !rec.Exhausted):
 		return rec.Generation + 1, false
 	}
 	return 0, rec.Closed() || rec.Exhausted

@@ -53,6 +53,8 @@ func TestRulesSideBySide(t *testing.T) {
 		{"recorded success in a transaction", situation{rec: succeeded, transactional: true}, results{5, 5, stays, 5, stays}},
 		{"recorded success in order", situation{rec: succeeded, ordered: true}, results{5, 5, stays, 5, stays}},
 		{"recorded success to forget", situation{rec: succeeded, forget: true}, results{5, 5, 5, stays, stays}},
+		{"unrecorded success to forget", situation{forget: true}, results{3, 3, 1, stays, 3}},
+		{"run to forget", situation{rec: record(mesh.RecordStarted, 4), forget: true}, results{5, 5, 5, stays, 5}},
 
 		{"skipped", situation{rec: record(mesh.RecordSkipped, 3), ordered: true}, results{4, stays, stays, stays, follows}},
 		{"skipped in an older generation", situation{rec: record(mesh.RecordSkipped, 1), ordered: true}, results{3, stays, stays, 3, 2}},
