@@ -163,6 +163,9 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 	if r.superseded {
 		return errSuperseded(r.op, r.row)
 	}
+	if err := checkSkipOfReport(ctx, r.op, r.row, r.record); err != nil {
+		return err
+	}
 	if r.wantGeneration != AnyGeneration && generation != r.wantGeneration {
 		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "another decision changed the event after it was selected"}
 	}
@@ -286,7 +289,7 @@ func (s Schema) rowsByID(ctx context.Context, db Querier, ids []string) (map[str
 		var maxRetries *int
 		var published string
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
-			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf, &published)
+			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf, &r.ErrorCode, &published)
 		if published != "" {
 			r.Headers = map[string]string{mesh.PublishedIDHeader: published}
 		}
@@ -296,7 +299,7 @@ func (s Schema) rowsByID(ctx context.Context, db Querier, ids []string) (map[str
 	rows, err := store.QueryAll(ctx, db, scan, s.SQL(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
 			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at, coalesce(o.duplicate_of, ''),
-			coalesce(o.headers ->> '`+mesh.PublishedIDHeader+`', '')
+			coalesce(o.error_code, ''), coalesce(o.headers ->> '`+mesh.PublishedIDHeader+`', '')
 		from {{schema}}.outbox o where o.id = any($1::uuid[])`), store.OnlyUUIDs(ids))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))

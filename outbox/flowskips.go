@@ -68,6 +68,18 @@ func (o checkedOperator) tellFlows(ctx context.Context, todo []*targetState) err
 	return nil
 }
 
+// checkSkipOfReport refuses to take an event flow.skipped from its flow, which would then end without a flag. A report
+// that no handler takes, or that is exhausted, may go.
+func checkSkipOfReport(ctx context.Context, op string, row Row, rec *mesh.Record) error {
+	isReport := row.Type == flowstate.TypeSkipped && strings.HasPrefix(row.Consumer, flowstate.Consumer(""))
+	isStuck := row.ErrorCode == mesh.CodeNoHandler || rec != nil && rec.Exhausted
+	if op != OpSkip && op != OpDispatch || !isReport || isStuck || sibling.IsClearingAway(ctx) {
+		return nil
+	}
+	return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: fmt.Sprintf(
+		"it tells flow %s that one of its events was skipped, so that the flow is flagged. Let subscriber %s handle it, or give that subscriber up", row.AggregateID, row.Consumer)}
+}
+
 // mayRunFlows is false for a consumer that is only named like that of a flow, if its readers show that: a flow reads each
 // awaited topic from now. In doubt it is true, because a stray flow.skipped fails visibly, and a missing one does not.
 func (o Operator) mayRunFlows(ctx context.Context, subscription, consumer string) (bool, error) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -177,6 +178,45 @@ func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
 	w.check(err)
 	w.await("event", "undone")
 	w.wantEffects("event", "undone(card.tried: no answer within 1h0m0s) late(card paid)")
+}
+
+func TestReportOfASkipCannotBeSkipped(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep)
+	op := outbox.Operator{DB: w.Pool, Mesh: w.NewMesh()}
+	w.start(def, "A", "book")
+	w.Write(answer("A", flowstate.TypeReplied, w.row("A").Steps[0].Key, `"R"`))
+	w.skip(op, flowstate.TypeReplied)
+	report := query[string](w, `select id::text from mesh.outbox where event_type = 'flow.skipped'`)
+	wantRefusal := func(_ outbox.Row, err error) {
+		t.Helper()
+		if !outbox.Refused(err) || !strings.Contains(err.Error(), "tells flow A") {
+			t.Fatalf("got %v, want a refusal that names the flow", err)
+		}
+	}
+	wantRefusal(op.Skip(t.Context(), report, outbox.Action{}))
+	wantRefusal(op.Dispatch(t.Context(), report, outbox.Action{}))
+	_, err := op.Fail(t.Context(), report, outbox.Action{})
+	w.check(err)
+	wantRefusal(op.Skip(t.Context(), report, outbox.Action{}))
+	w.handleWithLate(def)
+	w.awaitRows("mesh.outbox where event_type = 'flow.skipped' and status = 'dispatched'", 1)
+	w.fire("A")
+	w.await("A", "undoing charge")
+	w.answer("A", 0, flowstate.TypeUndone, `{}`)
+	w.await("A", "undone mismatch")
+}
+
+func TestReportThatNoFlowTakesCanBeSkipped(t *testing.T) {
+	w := newWorld(t)
+	op := outbox.Operator{DB: w.Pool, Mesh: w.NewMesh()}
+	w.Write(answer("A", flowstate.TypeReplied, "key", `"R"`))
+	w.skip(op, flowstate.TypeReplied)
+	w.Handle(mesh.Handle(mesh.RawRoute("flow-order", "other"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	const report = `mesh.outbox where event_type = 'flow.skipped' and error_code = 'no_handler'`
+	w.awaitRows(report, 1)
+	_, err := op.Skip(t.Context(), query[string](w, `select id::text from `+report), outbox.Action{})
+	w.check(err)
+	w.wantCount("mesh.outbox where status = 'skipped'", 2)
 }
 
 func TestSkippedEventOfAnotherTenantIsNoLooseEnd(t *testing.T) {
