@@ -30,7 +30,7 @@ services:
     restart: unless-stopped
 
   nats:
-    image: nats:2.12
+    image: nats:2.15
     command: [--config, /etc/nats/jetmesh.conf, --addr, 0.0.0.0]
     environment:
       JETMESH_RELAY_PASSWORD: ${JETMESH_RELAY_PASSWORD:?}
