@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/admin/client"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -85,6 +87,32 @@ func TestSlotsThatAllHangGetANoticeWithinAMinute(t *testing.T) {
 		}
 		time.Sleep(70 * time.Second)
 		o.expectHealth("plain", "stalled notice")
+	})
+}
+
+func TestEventsThatWaitForTheirNotesAreNotBlamed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.write("billing", 10)
+		holder, err := o.Pool.Begin(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer holder.Rollback(t.Context())
+		const notes = `insert into mesh.inbox (subscription, consumer, event_type, key, event_id)
+			select consumer, consumer, event_type, coalesce(idempotency_key, '#' || id), id from mesh.outbox`
+		if _, err := holder.Exec(t.Context(), notes); err != nil {
+			t.Fatal(err)
+		}
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		sub := outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("billing", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
+		sub.Concurrency = 1
+		sub.Timeout = 10 * time.Minute
+		o.Handle(sub)
+		time.Sleep(time.Minute)
+		causes := look[client.Overview](o, "/overview").Causes
+		if len(causes) != 1 || !strings.Contains(causes[0].Remedy, "the events are not at fault") {
+			t.Errorf("want a notice that blames no event, got %+v", causes)
+		}
 	})
 }
 

@@ -56,7 +56,7 @@ const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'he
 
 // fromStateIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
 // any row takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
-const fromStateIfSizeFits = `from ` + store.WriterState + ` where max_payload >= $1::int and pg_current_xact_id() is not null and (` + durableCommit + `) is distinct from '' {{wake}}`
+const fromStateIfSizeFits = `from ` + store.WriterState + ` where max_payload >= $1::int and pg_current_xact_id() is not null and ` + writerSettings + ` {{wake}}`
 
 // insertInputCTE is the start of the statements that write several events. {{input}} is the driver's select of the
 // events, with parameters from $2 on.
@@ -111,9 +111,9 @@ func (s Schema) withWake(to *insertTarget, statement string, wake bool) string {
 	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
 
-// durableCommit is the SQL that makes the commit wait for the disk, so that no event is handled before its transaction
-// is durable.
-const durableCommit = readcommitted.DurableCommitSQL
+// writerSettings is a condition that is always true. It makes the commit wait for the disk, so that no event is handled
+// before its transaction is durable. It also keeps a vanished writer from holding its keys for hours.
+const writerSettings = `(` + readcommitted.DurableCommitSQL + `) is distinct from '' and ` + readcommitted.KeepsAlive
 
 // write writes prepared events. If it returns a [*TakenError], the other events are still written.
 func (s Schema) write(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {

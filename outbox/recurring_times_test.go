@@ -160,7 +160,7 @@ func TestGoAndSQLStoreTheSameSpellings(t *testing.T) {
 		schedules = append(schedules, outbox.Recurring{Name: fmt.Sprint("go", i), Cron: expression, Zone: zone, Event: fixture.Tick.New("1", 7)})
 		exec(t, env, `select mesh.recur($1, null, 'a', 'a', '1', '7', cron => $2, zone => $3)`, fmt.Sprint("sql", i), expression, zone)
 	}
-	exec(t, env, `alter table mesh.recurring disable trigger recurring_respelled`) // it would hide what Go sends
+	exec(t, env, `create or replace function mesh.recurring_respelled() returns trigger language plpgsql as 'begin return new; end'`) // it would hide what Go sends
 	env.Handle(outbox.New(env.Pool).Recur(schedules...))
 	meshtest.Await(t, "the declaration", func() bool { return scan[int](t, env, `select count(*) from mesh.recurring`) == 2*len(schedules) })
 	const differences = `select coalesce(string_agg(g.cron || ' | ' || s.cron, ', '), '')

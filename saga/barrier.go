@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -75,7 +76,10 @@ func barrier(ctx context.Context, tx anydriver.Conn, schema outbox.Schema, key s
 }
 
 func barrierForward(ctx context.Context, tx anydriver.Conn, schema outbox.Schema, key string) (bool, error) {
-	inserted, err := tx.Exec(ctx, schema.SQL(`insert into {{schema}}.barrier (key, op, by) values ($1, 'forward', 'forward') on conflict do nothing`), key)
+	// With its columns named, the conflict clause fails while a restore has yet to build the primary key.
+	const insert = `insert into {{schema}}.barrier (key, op, by) select $1, 'forward', 'forward' where ` + readcommitted.KeepsAlive + `
+		on conflict (key, op) do nothing`
+	inserted, err := tx.Exec(ctx, schema.SQL(insert), key)
 	if err != nil {
 		return false, fmt.Errorf("saga: barrier: %w", err)
 	}
@@ -99,9 +103,9 @@ func barrierCompensate(ctx context.Context, tx anydriver.Conn, schema outbox.Sch
 		with forward as (
 			insert into {{schema}}.barrier (key, op, by) values ($1, 'forward', 'compensate') on conflict do nothing returning 1
 		), compensate as (
-			insert into {{schema}}.barrier (key, op, by) values ($1, 'compensate', 'compensate') on conflict do nothing returning 1
+			insert into {{schema}}.barrier (key, op, by) values ($1, 'compensate', 'compensate') on conflict (key, op) do nothing returning 1
 		)
-		select exists (select from forward), exists (select from compensate)`
+		select exists (select from forward), exists (select from compensate) where ` + readcommitted.KeepsAlive
 	var empty, first bool
 	if err := anydriver.QueryRow(ctx, tx, schema.SQL(insert), []any{key}, &empty, &first); err != nil {
 		return false, fmt.Errorf("saga: barrier: %w", err)

@@ -44,14 +44,15 @@ type claim struct {
 // claimSaga leases the saga that has been due longest. It claims one saga at a time, so that a crash costs a pass only
 // for the sagas that were being compensated. It skips sagas whose business transaction is running, because that
 // transaction locks the row. Claiming a running saga aborts it. The last column is true if the process died during the
-// saga's final pass: the relay then tries only the steps that the final pass did not reach.
+// saga's final pass: the relay then tries only the steps that the final pass did not reach. It fails during a restore,
+// which may have loaded a saga but not its steps.
 const claimSaga = `
 with c as (
 	select h.id, h.attempts >= $3 as spent from {{schema}}.saga h
 	where h.outcome in ('running', 'aborting') and h.due_at <= now() and (h.due_at <= now() - $4::interval or not exists (
 		select from {{schema}}.saga_step s where s.saga_id = h.id and s.code <> all ($5::text[])
 			and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED')
-	)) and h.created_at > now() - $6::interval
+	)) and h.created_at > now() - $6::interval and {{schema}}.check_inbox()
 	order by h.due_at limit 1 for update skip locked
 )
 update {{schema}}.saga h set outcome = 'aborting', epoch = epoch + 1, owner = $1, due_at = now() + $2::interval, updated_at = now(),

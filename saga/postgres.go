@@ -58,7 +58,7 @@ with h as (
 	where id = $1::uuid and outcome = 'running' and epoch = $2 returning id
 )
 update {{schema}}.saga_step s set state = 'CONFIRMED', result = case when s.seq = $3 then $4::json else s.result end, updated_at = now()
-from h where s.saga_id = h.id`
+from h where s.saga_id = h.id and ` + readcommitted.KeepsAlive
 
 func (p *postgresLog) Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error {
 	tag, err := tx.Exec(ctx, p.schema.SQL(commitSaga), ref.ID, ref.Epoch, last.Seq, nullableJSON(last.Result))

@@ -123,7 +123,7 @@ func (l Log) read(ctx context.Context, read func(reader) error) error {
 	if err := schema.Check(); err != nil {
 		return err
 	}
-	begin := pgx.TxOptions{BeginQuery: "begin isolation level repeatable read read only; " + readcommitted.Settings + "; " + plannerSettings}
+	begin := pgx.TxOptions{BeginQuery: "begin isolation level repeatable read read only; " + readcommitted.ReadSettings + "; " + plannerSettings}
 	err := pgx.BeginTxFunc(ctx, l.DB, begin, func(tx pgx.Tx) error { return read(reader{schema, tx}) })
 	if store.SQLState(err) == pgerrcode.UndefinedTable {
 		err = fmt.Errorf("%w: %w", &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", string(schema))}, err)

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -55,7 +56,7 @@ func (h *Handlers) PushContracts(ctx context.Context, r handler.In[client.PushCo
 		return handler.Out{}, &mesh.FieldError{Field: "file", Reason: fmt.Sprintf("belongs to the service %.80q, not %.80q", file.Service, r.Id)}
 	}
 	pushed := client.ContractService{Name: r.Id}
-	err = pgx.BeginTxFunc(ctx, h.DB, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, h.DB, readcommitted.Options, func(tx pgx.Tx) error {
 		all, err := h.services(ctx, tx)
 		if err != nil {
 			return err

@@ -185,7 +185,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 			return findings // the remaining checks need the schema's tables to be readable and current
 		}
 	}
-	for _, c := range []check{checkIndexes, checkInvalidIndexes, checkLease, checkBacklog, checkFailedEvents, checkSkippedEvents, checkHeldEvents, checkWaitingConsumers, checkStalledEvents, checkScheduled, checkRecurring, checkTenantHeader, checkTable, checkSagas, checkFlows} {
+	for _, c := range []check{checkSafeguards, checkIndexes, checkInvalidIndexes, checkLease, checkBacklog, checkFailedEvents, checkSkippedEvents, checkHeldEvents, checkWaitingConsumers, checkStalledEvents, checkScheduled, checkRecurring, checkTenantHeader, checkTable, checkSagas, checkFlows} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings

@@ -27,6 +27,16 @@ func examineServed(t *testing.T, cfg doctor.Config) (doctor.Report, map[string]d
 	return examineUntil(t, cfg, "the lease to be held", func(by map[string]doctor.Finding) bool { return by["relay.lease"].Facts["held"] != false })
 }
 
+func TestMissingAndDisabledTriggersAreNamed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	_, by := examine(t, p.cfg)
+	expect(t, by, "schema.safeguards", doctor.OK, "all triggers")
+	p.exec(`drop trigger second_note on mesh.inbox; alter table mesh.outbox disable trigger reopen_copy`)
+	_, by = examine(t, p.cfg)
+	expect(t, by, "schema.safeguards", doctor.Error, "trigger reopen_copy of table outbox is disabled; trigger second_note of table inbox is missing")
+}
+
 func TestIndexesThatAreNotBuiltAreNamed(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)

@@ -125,6 +125,23 @@ var checkIndexes = check{"schema.indexes", func(ctx context.Context, e *examinat
 	return []Finding{f}, nil
 }}
 
+var checkSafeguards = check{"schema.safeguards", func(ctx context.Context, e *examination) ([]Finding, error) {
+	var missing []string
+	err := e.read(ctx, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, e.Schema.SQL(`select {{schema}}.missing_safeguards()`)).Scan(&missing)
+	})
+	if err != nil {
+		return nil, err
+	}
+	f := ok("all triggers and unique indexes are there").fact("missing", missing)
+	if len(missing) > 0 {
+		f.Found = strings.Join(missing, "; ")
+		f = f.level(Error, "transactional handlers and relays wait for them: let the restore end, or repeat it if it has failed. "+
+			"For a disabled trigger, run `alter table %s.TABLE enable trigger NAME`", e.Schema)
+	}
+	return []Finding{f}, nil
+}}
+
 var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examination) ([]Finding, error) {
 	conn, err := e.db.Acquire(ctx)
 	if err != nil {

@@ -57,6 +57,8 @@ var descriptions = []struct {
 			"The clock of Postgres differs from this machine's clock by more than 2 s. Run NTP. Retries work even with wrong clocks."},
 		{"schema.migrations", "",
 			"The outbox's tables do not match this program. Stop the old release's relays and handlers, back up, and run `jetmesh setup`. If the schema is too new, [use a newer program](docs/operating/upgrade.md#going-back). If somebody renamed the schema, rename it back."},
+		{"schema.safeguards", "",
+			"A trigger or a unique index of jetmesh is missing or disabled, as during `pg_restore`. Transactional handlers and relays wait for it. Let the restore end, or enable the trigger. If somebody has dropped it, take its definition from `pg_dump --schema-only` of a new outbox."},
 		{"schema.indexes", "",
 			"An index of the outbox is missing or unusable. Run `jetmesh migrate up`; services can keep writing meanwhile."},
 		{"schema.invalid_indexes", "docs/operating/sizing.md#reindexing",

@@ -167,10 +167,13 @@ func (s *subject) hangingSlots() {
 			if !slices.ContainsFunc(p.Running, func(run roster.Run) bool { return run.EventID == b.EventID && run.CanCancel }) {
 				remedy = slowRemedy + "; or restart that process"
 			}
+			if b.AwaitsNote {
+				remedy = noteRemedy
+			}
 			if s.waiting-s.waitingAsPlanned() > slots {
 				s.add(Condition{
 					State: Stalled, Level: Notice, Since: b.Since, Remedy: remedy, InTime: true,
-					Evidence: fmt.Sprintf("has long runs in all slots %s, and has been handling event %s for %s", where, b.EventID, minutes(s.Now.Sub(b.Since))),
+					Evidence: fmt.Sprintf("has long runs in all slots %s, and %s", where, s.describeBusy(b)),
 				})
 			}
 		}
@@ -195,9 +198,19 @@ func (f *Facts) describeRun(subscription string, counts func(roster.Busy) bool) 
 	for _, p := range f.troubled[subscription] {
 		for _, b := range p.Busy {
 			if b.Subscription == subscription && b.EventID != "" && counts(b) {
-				return fmt.Sprintf("process %s has been handling event %s for %s", p.Instance, b.EventID, minutes(f.Now.Sub(b.Since)))
+				return fmt.Sprintf("process %s %s", p.Instance, f.describeBusy(b))
 			}
 		}
 	}
 	return ""
+}
+
+const noteRemedy = "the events are not at fault: another transaction holds the notes or the inbox. If its machine has died, Postgres ends it 10 s after the Timeout"
+
+func (f *Facts) describeBusy(b roster.Busy) string {
+	activity := "handling"
+	if b.AwaitsNote {
+		activity = "waiting for the inbox note of"
+	}
+	return fmt.Sprintf("has been %s event %s for %s", activity, b.EventID, minutes(f.Now.Sub(b.Since)))
 }

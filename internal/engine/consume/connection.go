@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -139,6 +140,18 @@ func (w *connectionWait) AwaitRate(ctx context.Context) {
 	if d := w.d; d.permit != nil && d.mayHaveRun() {
 		d.r.limiter.StartAgain(ctx, d.permit, time.Since(d.startedAt))
 	}
+}
+
+// AfterNote implements [sibling.Recall]. Postgres ends a hung run's transaction, but the run keeps its place in the
+// pool. So one event's retries could take the whole pool.
+func (w *connectionWait) AfterNote(ctx context.Context) error {
+	w.d.noted.Store(true)
+	for w.d.lastCall == nil && w.d.r.hung.has(w.d.event.ID) {
+		if err := retry.Sleep(ctx, connectionCheckInterval); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // IsWithdrawn implements [sibling.Recall]. A handler that starts promptly counts as running, and needs no second look.

@@ -140,7 +140,7 @@ func (w *connectionWait) AwaitsRepair(ctx context.Context, s sibling.Session) bo
 }
 
 // NoteEffect implements [sibling.Recall].
-func (w *connectionWait) NoteEffect(key string) {
+func (w *connectionWait) NoteEffect(key string, found bool) {
 	d := w.d
-	d.r.pool.keepers.NoteEffect(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, key, time.Since(w.ended))
+	d.r.pool.keepers.NoteEffect(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, key, found, time.Since(w.ended))
 }

@@ -168,14 +168,14 @@ func (ks *Keepers) NoteSuccess(db sibling.Database, subscription string, e *even
 	k.unmarked.noteSuccess(workKey{readerKey{subscription, e.Consumer}, e.Source}, seq)
 }
 
-// NoteEffect records that a handler, which has run for some time, has committed a note under a key.
-func (ks *Keepers) NoteEffect(db sibling.Database, subscription string, e *event.Event, key string, ran time.Duration) {
+// NoteEffect records that a handler, which has run for some time, has committed or found a note under a key.
+func (ks *Keepers) NoteEffect(db sibling.Database, subscription string, e *event.Event, key string, found bool, ran time.Duration) {
 	k := ks.byDatabase[db]
 	if k == nil || e.Source == "" {
 		return
 	}
 	now := ks.bus.Now()
-	effect := marks.Effect{NoteKey: marks.NoteKey{Type: e.Type, Key: key}, Source: e.Source, Began: now.Add(-ran), Ended: now}
+	effect := marks.Effect{NoteKey: marks.NoteKey{Type: e.Type, Key: key}, Source: e.Source, Began: now.Add(-ran), Ended: now, Found: found}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.unmarked.noteEffect(readerKey{subscription, e.Consumer}, effect)

@@ -15,6 +15,7 @@ type Effect struct {
 	NoteKey
 	Source       string
 	Began, Ended time.Time
+	Found        bool // an earlier run has committed, and the times are those of the run that found its note
 
 	missing bool
 }
@@ -150,5 +151,5 @@ func (all *Losses) prove(database string, m missingWork) {
 
 // hasEffectAfter reports whether the database has an effect of an outbox's event that began after a time.
 func (w *Work) hasEffectAfter(source string, t time.Time) bool {
-	return w.Unlisted || slices.ContainsFunc(w.Effects, func(e Effect) bool { return e.Source == source && !e.missing && !e.Began.Before(t) })
+	return w.Unlisted || slices.ContainsFunc(w.Effects, func(e Effect) bool { return e.Source == source && !e.missing && !e.Found && !e.Began.Before(t) })
 }

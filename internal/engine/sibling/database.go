@@ -89,12 +89,15 @@ type Repeat struct {
 type Recall interface {
 	// AwaitRate waits until the subscription's rate allows the handler to start.
 	AwaitRate(context.Context)
+	// AfterNote records that the wait for the note is over. It then waits while the handler hangs on the same event in this
+	// process.
+	AfterNote(context.Context) error
 	// IsWithdrawn reports whether an operator has withdrawn the event, by a decision or a pause.
 	IsWithdrawn(context.Context) bool
 	// NoteCommitting records that the handler has succeeded, so that a slow commit is not taken for its hang.
 	NoteCommitting()
-	// NoteEffect records that the handler has committed, with a note under this key.
-	NoteEffect(key string)
+	// NoteEffect records that the handler has committed, with a note under this key. found says that an earlier run has.
+	NoteEffect(key string, found bool)
 	// NoteRepeat records that the handler was not called, because the event's key has another event's note.
 	NoteRepeat(Repeat)
 	// ComparesMark reports whether the attempt must call AwaitsRepair.
@@ -130,6 +133,14 @@ func AwaitRate(ctx context.Context) {
 	if r, ok := ctx.Value(recallKey{}).(Recall); ok {
 		r.AwaitRate(ctx)
 	}
+}
+
+// AfterNote tells the [Recall] of an event's context, if it has one. It waits at most until ctx ends.
+func AfterNote(ctx, ofEvent context.Context) error {
+	if r := RecallOf(ofEvent); r != nil {
+		return r.AfterNote(ctx)
+	}
+	return nil
 }
 
 // IsWithdrawn asks the [Recall] of ctx, if it has one.

@@ -10,8 +10,9 @@ const BusyAfter = 45 * time.Second
 // reported and expires in the same way as [Hung].
 type Busy struct {
 	Subscription string    `json:"subscription"`
-	Full         bool      `json:"full,omitempty"`    // all of the process's slots are taken, or all that a slow tenant may have
-	Hanging      int       `json:"hanging,omitempty"` // the calls that have also taken ten times the process's mean
-	EventID      string    `json:"eventId"`           // the event of the oldest handler; "" if the long runs have just ended
-	Since        time.Time `json:"since"`             // when that handler started, by the process's clock
+	Full         bool      `json:"full,omitempty"`       // all of the process's slots are taken, or all that a slow tenant may have
+	Hanging      int       `json:"hanging,omitempty"`    // the calls that have also taken ten times the process's mean
+	EventID      string    `json:"eventId"`              // the event of the oldest handler; "" if the long runs have just ended
+	Since        time.Time `json:"since"`                // when that handler started, by the process's clock
+	AwaitsNote   bool      `json:"awaitsNote,omitempty"` // that handler has not been called, because it waits for its inbox note
 }

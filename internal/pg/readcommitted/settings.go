@@ -15,9 +15,18 @@ import (
 const DurableCommitSQL = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
 	then set_config('synchronous_commit', 'local', true) end`
 
-// Overrides is an SQL expression that overrides the database's defaults until the transaction ends, so that nothing
-// leaks into a pool shared with the application or into a proxy's session. On a server with Postgres' own defaults it
-// sets nothing, which is cheaper.
+// KeepAliveSQL is an SQL expression that makes Postgres end the session a minute after its client has vanished, and so
+// free its locks. The usual default is over two hours. The setting stays for the session: it changes no result, and
+// setting it in each transaction would cost six system calls.
+const KeepAliveSQL = `case when current_setting('tcp_keepalives_idle')::int > 30 then set_config('tcp_keepalives_idle', '30', false)
+	|| set_config('tcp_keepalives_interval', '10', false) || set_config('tcp_keepalives_count', '3', false) end`
+
+// KeepsAlive is [KeepAliveSQL] as a condition that is always true.
+const KeepsAlive = `(` + KeepAliveSQL + `) is distinct from ''`
+
+// Overrides is an SQL expression that overrides the database's defaults until the transaction ends, so that nothing but
+// [KeepAliveSQL] reaches a pool shared with the application or a proxy's session. It sets only what differs, which is
+// cheaper.
 //
 // Short timeouts are raised, not removed: they still end a statement that hangs. Only transaction_timeout (Postgres 17)
 // is switched off, since its timer is already running.
@@ -30,22 +39,26 @@ const Overrides = `concat(
 	case when current_setting('statement_timeout')::interval between '1ms' and '1min' then set_config('statement_timeout', '1min', true) end,
 	case when current_setting('lock_timeout')::interval between '1ms' and '10s' then set_config('lock_timeout', '10s', true) end,
 	case when current_setting('transaction_timeout', true) <> '0' then set_config('transaction_timeout', '0', true) end,
-	` + DurableCommitSQL + `)`
+	` + DurableCommitSQL + `, ` + KeepAliveSQL + `)`
 
-// Settings is the first statement of a transaction that takes more than one round trip.
-const Settings = `select ` + Overrides + `,
+// Settings is the first statement of a transaction that writes, and takes more than one round trip. Its timeout frees
+// the locks of a client that is frozen, or has vanished behind a proxy.
+const Settings = `select ` + Overrides + `, set_config('idle_in_transaction_session_timeout', '1min', true)`
+
+// ReadSettings is [Settings] for a transaction that only reads, and whose caller may take its time.
+const ReadSettings = `select ` + Overrides + `,
 	case when current_setting('idle_in_transaction_session_timeout')::interval between '1ms' and '1min'
 		then set_config('idle_in_transaction_session_timeout', '1min', true) end`
 
-// These options are for transactions that take more than one round trip. Each runs [Settings] with BEGIN.
+// These options are for transactions that take more than one round trip. Each runs its settings with BEGIN.
 var (
-	Options  = options(pgx.ReadCommitted, "")
-	ReadOnly = options(pgx.ReadCommitted, pgx.ReadOnly)
-	Snapshot = options(pgx.RepeatableRead, pgx.ReadOnly) // all statements see the same rows
+	Options  = options(pgx.ReadCommitted, "", Settings)
+	ReadOnly = options(pgx.ReadCommitted, pgx.ReadOnly, ReadSettings)
+	Snapshot = options(pgx.RepeatableRead, pgx.ReadOnly, ReadSettings) // all statements see the same rows
 )
 
-func options(level pgx.TxIsoLevel, access pgx.TxAccessMode) pgx.TxOptions {
-	return pgx.TxOptions{IsoLevel: level, AccessMode: access, BeginQuery: "begin isolation level " + string(level) + " " + string(access) + "; " + Settings}
+func options(level pgx.TxIsoLevel, access pgx.TxAccessMode, settings string) pgx.TxOptions {
+	return pgx.TxOptions{IsoLevel: level, AccessMode: access, BeginQuery: "begin isolation level " + string(level) + " " + string(access) + "; " + settings}
 }
 
 // ResetIfReadOnly replaces the pool's connections if err says that the database is read-only. A session keeps its

@@ -166,7 +166,7 @@
   note: "The database refuses the handlers' login or their writes. See [Postgres is down](docs/operating/runbook.md#postgres-is-down)."
 - lines:
     - "an event has waited too long for its inbox note, trying again"
-  note: "Another run of the same event is keeping its transaction open. End that process, or its session in Postgres."
+  note: "Another run of the same event has hung, or its machine has died. Postgres ends that run's transaction 10 s after its `Timeout`."
 - lines:
     - "transactional handlers are waiting for a database connection: enlarge the pool, or find what holds its connections"
     - "transactional handlers cannot use their database; their events wait"

@@ -72,8 +72,18 @@ begin
     return value;
 end $$;
 
+create function faketime.limit_idle(value text) returns text language plpgsql as $$
+begin
+    if faketime.setting('now') is null then
+        return real_set_config('idle_in_transaction_session_timeout', value, true);
+    end if;
+    raise info 'faketime idle %', (extract(epoch from value::interval) * 1000)::bigint;
+    return value;
+end $$;
+
 create function pg_catalog.set_config(name text, value text, is_local bool) returns text language sql as $$
     select case when name in ('lock_timeout', 'statement_timeout') then faketime.set_timeout(name, value, is_local)
+        when name = 'idle_in_transaction_session_timeout' and is_local then faketime.limit_idle(value)
         else real_set_config(name, value, is_local) end $$;
 
 -- The connection sends this in place of SET. Like SET, a call returns no row, and is valid in PL/pgSQL.

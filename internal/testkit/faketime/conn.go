@@ -106,16 +106,18 @@ func (c *conn) send(compose func() ([]byte, error)) error {
 	return err
 }
 
-// Close closes only the sending half. The pump reads on until the backend has exited and released its locks.
 func (c *conn) Close() error {
+	c.update(func() { c.closed = true })
+	c.endSession()
+	return nil
+}
+
+// endSession closes only the sending half. The pump reads on until the backend has exited and released its locks.
+func (c *conn) endSession() {
 	c.db.setClock()
-	c.update(func() {
-		c.closed = true
-		c.session.ending = true
-	})
+	c.update(func() { c.session.ending = true })
 	_ = c.socket.(interface{ CloseWrite() error }).CloseWrite()
 	signal(c.wake)
-	return nil
 }
 
 // update changes what Read waits for.

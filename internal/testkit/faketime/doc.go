@@ -15,10 +15,11 @@
 //
 //   - now, transaction_timestamp, clock_timestamp and pg_sleep
 //   - lock_timeout and statement_timeout, whether from SET, set_config or a default
+//   - idle_in_transaction_session_timeout, if set_config sets it for one transaction
 //   - the end of a lock wait or a deadlock, and the arrival of a notification
 //
 // These do not: current_timestamp, statement_timestamp, the times in pg_stat_activity, and the other timeouts. SHOW and
-// RESET do not see the two fake timeouts, and a rollback to a savepoint does not restore them.
+// RESET do not see the fake timeouts, and a rollback to a savepoint does not restore them.
 //
 // Tests share the server, so another test's open transaction holds back pg_snapshot_xmin for a real time.
 //

@@ -24,6 +24,8 @@ func (c *conn) pump() {
 		c.mu.Lock()
 		ended, busy, listening := c.err != nil, c.session.busy(), c.session.listening
 		fetch := c.mail && c.session.idle()
+		idleLimit, idleSince := c.session.current.idle, c.session.readySince
+		limited := c.session.inTransaction && idleLimit > 0
 		c.mu.Unlock()
 		switch {
 		case ended:
@@ -37,6 +39,10 @@ func (c *conn) pump() {
 				c.mail = false
 				return c.session.prepareIfIdle(nil), nil
 			})
+		case limited && time.Since(idleSince) >= idleLimit:
+			c.endSession()
+		case limited:
+			c.sleep(time.After(idleLimit - time.Since(idleSince)))
 		case listening:
 			if !c.sleep(time.After(pollInterval)) {
 				c.receive(0)

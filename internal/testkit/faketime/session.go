@@ -152,7 +152,7 @@ func (s *session) answer(inbox *bytes.Buffer, p []byte) (notified bool) {
 			if s.owed[0] == kit {
 				var lock, statement time.Duration
 				_, _ = fmt.Sscan(string(body[4:]), &lock, &statement)
-				s.forSession = limits{lock * time.Millisecond, statement * time.Millisecond}
+				s.forSession = limits{lock: lock * time.Millisecond, statement: statement * time.Millisecond}
 				s.current = s.forSession
 				continue
 			}
@@ -169,6 +169,7 @@ func (s *session) answer(inbox *bytes.Buffer, p []byte) (notified bool) {
 			s.owed = s.owed[1:]
 			s.inTransaction = body[0] != 'I'
 			s.statement = statement{}
+			s.readySince = time.Now()
 			if s.notifying {
 				notified = true
 				s.notifying = s.inTransaction
@@ -219,6 +220,8 @@ func (s *session) report(body []byte) bool {
 		s.current.lock = d
 	case "local_statement_timeout":
 		s.current.statement = d
+	case "idle":
+		s.current.idle = d
 	}
 	return true
 }

@@ -7,14 +7,15 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// timeouts enforces a session's lock_timeout and statement_timeout on fake time.
+// timeouts enforces a session's timeouts on fake time.
 type timeouts struct {
 	forSession, current limits
 	statement           statement
+	readySince          time.Time // the end of the last request
 }
 
 // limits are zero if they are off.
-type limits struct{ lock, statement time.Duration }
+type limits struct{ lock, statement, idle time.Duration }
 
 // A statement takes time only while it waits for a lock or sleeps.
 type statement struct {

@@ -33,14 +33,19 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		}
 		notes := notesOf(db.Schema, b)
 		var unnoted []Note
-		var found repeats
-		readDropped := func(conn anydriver.Conn, fresh []Note) (err error) {
+		var found foundNotes
+		afterInsert := func(conn anydriver.Conn, fresh []Note) (err error) {
+			for i := range b {
+				if err := sibling.AfterNote(ctx, b[i].Context()); err != nil {
+					return err
+				}
+			}
 			if len(fresh) < len(b) {
-				found, err = readRepeats(ctx, conn, notesBesides(db.Schema, b, fresh)...)
+				found, err = readFound(ctx, conn, notesBesides(db.Schema, b, fresh)...)
 			}
 			return err
 		}
-		splittable, err := db.onceAll(ctx, notes, readDropped, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+		splittable, err := db.onceAll(ctx, notes, afterInsert, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
 			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
 				return errWithdrawn
 			}
@@ -250,7 +255,7 @@ const insertNotes = `with noted as (
 	select $1, $2, n.event_type, n.key, n.id, n.aggregate, nullif(n.digest, '')::bigint
 	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[], $6::text::bigint[], $7::text::text[])
 		with ordinality as n (event_type, key, id, aggregate, digest, place)
-	where (select ` + commitsDurably + ` and ` + isRestored + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
+	where (select ` + preparesTransaction + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
 select (select count(*) from noted), ` + insertionSQL
 
 // insertTogether inserts the notes, which share a subscription and a consumer, with one statement.
@@ -263,6 +268,7 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 		arrayText(notes, func(n Note) string { return n.Event.ID }),
 		arrayText(notes, func(n Note) string { return Aggregate(n.Event) }),
 		arrayText(notes, Note.digest),
+		idleLimit(ctx),
 	}
 	var inserted int
 	var in Insertion

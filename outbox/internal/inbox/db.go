@@ -124,11 +124,15 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			return db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
 		noted, known, done := false, false, false
-		var found repeats
+		var found foundNotes
 		err = t.Run(ctx, func(tx Tx) error {
 			first, inbox, err := t.Insert(ctx, n)
-			if err == nil && !first {
-				found, err = readRepeats(ctx, t.AnyDriver(), n)
+			switch {
+			case err != nil:
+			case first:
+				err = sibling.AfterNote(ctx, ctx)
+			default:
+				found, err = readFound(ctx, t.AnyDriver(), n)
 			}
 			if err != nil {
 				return n.Failed(db.Explain(err))
@@ -174,6 +178,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			return db.beforeNote(ctx, t, err)
 		case call.ended, done && isClosed(err):
 			_, err = db.resultOfEnded(ctx, n, call.failure)
+			if err == nil {
+				n.report(ctx, true, nil)
+			}
 			return err
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", n.Event.ID, err)

@@ -14,6 +14,9 @@
 //
 // [OnExhausted] takes the same steps, and leaves a fence instead of its note. The protocol is in package consume.
 //
+// The insert limits how long its transaction may be idle, so that a vanished or hung handler loses its note soon after
+// its Timeout.
+//
 // While Postgres is out of reach, acquiring waits. If a connection breaks before the handler runs, the event is handed
 // back. Neither costs an attempt.
 //

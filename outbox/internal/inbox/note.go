@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"math"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
@@ -83,19 +85,34 @@ func (n Note) digest() string {
 	return strconv.FormatInt(int64(action.DigestOf(n.Event)), 10)
 }
 
-func (n Note) args(key string) []any {
-	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event), n.digest()}
+func (n Note) args(ctx context.Context, key string) []any {
+	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event), n.digest(), idleLimit(ctx)}
+}
+
+// idleMargin is the time beyond its Timeout that a handler has to end its transaction.
+const idleMargin = 10 * time.Second
+
+// idleLimit returns how long the transaction of the handler that got ctx may be idle, as a setting of Postgres. If the
+// handler's machine dies, no close reaches Postgres, and only this limit frees the notes in time.
+func idleLimit(ctx context.Context) string {
+	milliseconds := int64(math.MaxInt32) // the most that Postgres takes
+	if deadline, ok := ctx.Deadline(); ok {
+		milliseconds = min(milliseconds, (max(time.Until(deadline), 0) + idleMargin).Milliseconds())
+	}
+	return strconv.FormatInt(milliseconds, 10) + "ms"
 }
 
 const (
-	// commitsDurably is a condition that is always true. Postgres sets it up faster than a WITH query.
-	commitsDurably = `(` + readcommitted.DurableCommitSQL + `) is distinct from ''`
-	// isRestored fails while pg_restore is still loading the database. The key's usual name spares the call.
-	isRestored = `(to_regclass('{{schema}}.inbox_pkey') is not null or {{schema}}.check_inbox())`
+	// preparesTransaction is a condition that is true or fails. Postgres sets it up faster than a WITH query. It makes the
+	// commit durable, applies the [idleLimit] $8 unless the database has a lower one, and fails during a restore.
+	preparesTransaction = `(` + readcommitted.DurableCommitSQL + `) is distinct from '' and ` + readcommitted.KeepsAlive + `
+	and (case when current_setting('idle_in_transaction_session_timeout')::interval not between '1ms' and $8::text::interval
+		then set_config('idle_in_transaction_session_timeout', $8::text, true) end) is distinct from ''
+	and {{schema}}.check_inbox()`
 	// insertNote blocks while another open transaction has recorded the same action.
 	insertNote = `
 insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate, digest)
-select $1, $2, $3, $4, $5::uuid, $6::text::bigint, nullif($7::text, '')::bigint where ` + commitsDurably + ` and ` + isRestored + `
+select $1, $2, $3, $4, $5::uuid, $6::text::bigint, nullif($7::text, '')::bigint where ` + preparesTransaction + `
 on conflict do nothing`
 	selectHome = `select {{schema}}.home(), current_database()::text`
 )
@@ -104,7 +121,7 @@ on conflict do nothing`
 // for the name once per connection, because a pool may outlive a move of its database.
 func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox string, err error) {
 	for _, key := range n.keysToTry() {
-		tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args(key)...)
+		tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args(ctx, key)...)
 		if err != nil {
 			return false, "", err
 		}
@@ -147,7 +164,7 @@ var homes sync.Map
 // insertSQL is [Note.InsertPgx] for database/sql.
 func (n Note) insertSQL(ctx context.Context, tx anydriver.SQL) (in Insertion, inbox string, err error) {
 	for _, key := range n.keysToTry() {
-		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(key), &in.xid, &in.fingerprint, &in.backend); err != nil {
+		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(ctx, key), &in.xid, &in.fingerprint, &in.backend); err != nil {
 			return Insertion{}, "", err
 		}
 		if in.xid != "" {

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -11,12 +12,17 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// repeats holds, for each event that the inbox drops for its key, the note of the other event that has had the key.
-type repeats map[*mesh.Event]*marks.Note
+// foundNotes holds the note for which the inbox drops an event that has a key.
+type foundNotes map[*mesh.Event]foundNote
 
-// readRepeats reads what has kept notes from being inserted. They share a subscription and a consumer. It takes one round
+type foundNote struct {
+	key string
+	*marks.Note
+}
+
+// readFound reads what has kept notes from being inserted. They share a subscription and a consumer. It takes one round
 // trip, and none unless one of them has a key.
-func readRepeats(ctx context.Context, tx anydriver.Conn, dropped ...Note) (repeats, error) {
+func readFound(ctx context.Context, tx anydriver.Conn, dropped ...Note) (foundNotes, error) {
 	dropped = slices.DeleteFunc(dropped, func(n Note) bool { return n.byID || n.Event.IdempotencyKey == "" })
 	if len(dropped) == 0 {
 		return nil, nil
@@ -34,12 +40,12 @@ func readRepeats(ctx context.Context, tx anydriver.Conn, dropped ...Note) (repea
 	if err != nil {
 		return nil, err
 	}
-	found := repeats{}
+	found := foundNotes{}
 	for i, n := range dropped {
 		own := notes[i*keysOfNote:][:keysOfNote]
 		at := slices.IndexFunc(own, func(note *marks.Note) bool { return note != nil })
-		if at >= 0 && own[at].EventID != n.Event.ID {
-			found[n.Event] = own[at]
+		if at >= 0 {
+			found[n.Event] = foundNote{wanted[i*keysOfNote+at].Key, own[at]}
 		}
 	}
 	return found, nil
@@ -55,13 +61,16 @@ func (s inSchema) QueryRow(ctx context.Context, statement string, args []any, de
 	return anydriver.QueryRow(ctx, s.tx, s.schema.SQL(statement), args, dest...)
 }
 
-// report tells the attempt that got ctx whether its success has inserted the note, or has found another event's.
-func (n Note) report(ctx context.Context, inserted bool, found repeats) {
-	switch attempt, earlier := sibling.RecallOf(ctx), found[n.Event]; {
-	case attempt == nil, inserted && becameFence(ctx):
-	case inserted:
-		attempt.NoteEffect(n.key())
-	case earlier != nil:
+// report tells the attempt that got ctx which note its success rests on. A note that it has only found counts too: with
+// synchronous replication, a commit that was given up is visible although no standby has it.
+func (n Note) report(ctx context.Context, inserted bool, found foundNotes) {
+	attempt := sibling.RecallOf(ctx)
+	if attempt == nil || inserted && becameFence(ctx) {
+		return
+	}
+	earlier := found[n.Event]
+	attempt.NoteEffect(cmp.Or(earlier.key, n.key()), !inserted)
+	if earlier.Note != nil && earlier.EventID != n.Event.ID {
 		attempt.NoteRepeat(sibling.Repeat{EventID: earlier.EventID, Digest: (*int64)(earlier.Digest)})
 	}
 }

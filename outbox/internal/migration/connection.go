@@ -68,10 +68,11 @@ func (c execMode) Exec(ctx context.Context, sql string, args ...any) (pgconn.Com
 	return c.conn.Exec(ctx, sql, append([]any{pgx.QueryExecModeExec}, args...)...)
 }
 
-// migrationSettings disable timeouts, because waiting for another migration or building an index takes minutes. Before
-// a statement that could block writers, package tablelock takes its locks with a short timeout.
-const migrationSettings = `{"statement_timeout": "0", "lock_timeout": "0", "transaction_timeout": "0", "idle_session_timeout": "0",
-	"idle_in_transaction_session_timeout": "0", "default_transaction_isolation": "read committed", "standard_conforming_strings": "on"}`
+// migrationSettings disable the statements' timeouts, because waiting for another migration or building an index takes minutes. Before
+// a statement that could block writers, package tablelock takes its locks with a short timeout. A migration is never idle
+// for long, so the idle timeouts free the locks of a client that has vanished.
+const migrationSettings = `{"statement_timeout": "0", "lock_timeout": "0", "transaction_timeout": "0", "idle_session_timeout": "1min",
+	"idle_in_transaction_session_timeout": "1min", "default_transaction_isolation": "read committed", "standard_conforming_strings": "on"}`
 
 // beginMigration applies the settings that the server knows, until the transaction ends.
 const beginMigration = `begin isolation level read committed;

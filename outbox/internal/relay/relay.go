@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,6 +74,7 @@ type Relay struct {
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 	sawOriginal    bool  // this Run has found a database that is no copy, so a copy is no longer fatal
+	hadSchema      bool  // a session has found the schema in order
 	awaitsAdoption bool
 
 	health   health
@@ -159,6 +161,9 @@ func (r *Relay) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+		if errors.As(err, new(*fatalError)) { // a schema that is half restored looks wrong in many ways
+			err = cmp.Or(r.checkRestored(ctx), err)
+		}
 		r.health.recordDenial(err)
 		r.health.restarts.Note(err)
 		if fatal := (*fatalError)(nil); errors.As(err, &fatal) {
@@ -196,6 +201,10 @@ func (r *Relay) validate(ctx context.Context) error {
 	if err := r.host.ValidateSchema(ctx, conn.Conn()); err != nil {
 		return err
 	}
+	if err := r.checkRestored(ctx); err != nil {
+		return err
+	}
+	r.hadSchema = true
 	r.recurrer.SchemaValid.Store(true)
 	err = r.m.EnsureTopology(ctx)
 	if bus.Unreachable(err) || meshaccess.Engine(r.m).Bus.AwaitsStreams(err) { // a stream whose creation timed out may also be reported as missing

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,9 +70,9 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	defer l.release()
 	defer r.remember(l)
-	if l.waited { // a migration may have run meanwhile
+	if l.waited { // a migration or a restore may have begun meanwhile
 		err := r.db.Pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return r.host.ValidateSchema(ctx, conn.Conn()) })
-		if err != nil {
+		if err := cmp.Or(err, r.checkRestored(ctx)); err != nil {
 			return err
 		}
 	}

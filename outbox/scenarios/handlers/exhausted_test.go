@@ -289,6 +289,9 @@ func TestOnExhaustedDoesNotRunIfAnAbandonedHandlerCommits(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	commit := make(chan struct{})
 	sub := outbox.Handle(outbox.New(latePool{env.Pool, func() { <-commit }}), anyOrder, func(ctx context.Context, tx pgx.Tx, d rawDelivery) error {
+		if _, err := tx.Exec(ctx, `set local idle_in_transaction_session_timeout = 0`); err != nil { // for a slow machine
+			return err
+		}
 		return record(ctx, tx, d.ID, "shipped")
 	})
 	sub.MaxAttempts = 1

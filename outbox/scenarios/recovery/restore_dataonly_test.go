@@ -4,18 +4,20 @@ package recovery
 
 import (
 	"context"
-	"errors"
+	"io"
+	"os"
 	osexec "os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/retry"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/testkit/tooltest"
@@ -37,7 +39,7 @@ func newDumped(t *testing.T) *dumped {
 	t.Helper()
 	d := &dumped{Env: meshtest.New(t), t: t, file: filepath.Join(t.TempDir(), "dump")}
 	exec(t, d.Env, `create table visit (seq serial, n int, position bigint)`)
-	d.stopRelay = d.Run("relay", d.superviseRelay)
+	_, d.stopRelay = d.Relay(outbox.RelayConfig{})
 	stop := d.subscribe()
 	d.publish(0, 0)
 	d.AwaitCount(outbox.StatusDispatched, 1)
@@ -57,31 +59,19 @@ func newDumped(t *testing.T) *dumped {
 	return d
 }
 
-// superviseRelay runs a relay, and starts it again if it ends because it looked at a schema that was half restored.
-func (d *dumped) superviseRelay(ctx context.Context) error {
-	for b := retry.Start(20*time.Millisecond, time.Second); ctx.Err() == nil; b.Wait(ctx) {
-		relay, err := outbox.NewRelay(d.Pool, d.NewMesh(), outbox.RelayConfig{Logger: d.Log})
-		if err != nil {
-			return err
-		}
-		if err := relay.Run(ctx); !errors.As(err, new(*outbox.SchemaError)) {
-			return err
-		}
-	}
-	return nil
-}
-
-// run runs one of Postgres' programs on the database.
-func (d *dumped) run(program string, args ...string) {
+// run runs one of Postgres' programs on the database, and returns its output.
+func (d *dumped) run(program string, args ...string) string {
 	d.t.Helper()
 	tooltest.NeedPostgres(d.t, postgres.FindBinaries)
 	bin, err := postgres.FindBinaries()
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	if out, err := osexec.Command(filepath.Join(bin, program), append(args, "-d", d.Pool.Config().ConnString())...).CombinedOutput(); err != nil {
+	out, err := osexec.Command(filepath.Join(bin, program), append(args, "-d", d.Pool.Config().ConnString())...).CombinedOutput()
+	if err != nil {
 		d.t.Fatalf("%s: %v: %s", program, err, out)
 	}
+	return string(out)
 }
 
 func (d *dumped) publish(from, to int) {
@@ -142,4 +132,54 @@ func TestRestoreUnderARunningRelayIsRecoveredFrom(t *testing.T) {
 	d.subscribe()
 	fixture.RecoverWhenAsked(t, d.Env, "wallet")
 	d.requireRecovery()
+}
+
+// With --jobs, pg_restore makes a small table's trigger while it still builds a large table's index.
+func TestHandlersAndRelaysWaitForTheLastPartOfADump(t *testing.T) {
+	t.Parallel()
+	for last, reason := range map[string]string{
+		"TRIGGER mesh inbox second_note": "trigger second_note of table inbox is missing",
+		"INDEX mesh outbox_key":          "a unique index of table outbox is missing",
+	} {
+		t.Run(last, func(t *testing.T) {
+			t.Parallel()
+			shop := fixture.WithEffects(t)
+			shop.Relay(outbox.RelayConfig{})
+			billing := &dumped{Env: meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.NC), t: t, file: filepath.Join(t.TempDir(), "dump")}
+			fixture.EffectTable(t, billing.Env)
+			var log logtest.Log
+			billing.Log = zerolog.New(io.MultiWriter(&log, logtest.Tail(t)))
+			billing.Handle(outbox.Handle(outbox.New(billing.Pool), mesh.RawRoute("billing", mesh.AnyType), fixture.Effect))
+			shop.AwaitStatus(shop.Write(meshtest.Event("billing"))[0].Row.ID, outbox.StatusDispatched)
+			relayed := *billing.Env
+			var relayLog logtest.Log
+			relayed.Log = zerolog.New(io.MultiWriter(&relayLog, logtest.Tail(t)))
+			relayed.Relay(outbox.RelayConfig{})
+			meshtest.Await(t, "the relay", func() bool { return relayLog.Has("relay works") })
+			billing.run("pg_dump", "-Fc", "-f", billing.file)
+			restore := func(isLast bool, args ...string) {
+				entries := slices.DeleteFunc(strings.Split(billing.run("pg_restore", "--list", billing.file), "\n"), func(entry string) bool {
+					return strings.Contains(entry, " "+last+" ") != isLast
+				})
+				list := billing.file + ".list"
+				requireNoError(t, os.WriteFile(list, []byte(strings.Join(entries, "\n")), 0o600))
+				billing.run("pg_restore", append(args, "--use-list", list, billing.file)...)
+			}
+
+			restore(false, "--clean", "--if-exists")
+			id := shop.Write(meshtest.Event("billing"))[0].Row.ID
+			meshtest.Await(t, "the handler's verdict", func() bool { return log.Has(reason) || fixture.EffectsOf(t, billing.Env, id) > 0 })
+			if fixture.EffectsOf(t, billing.Env, id) > 0 {
+				t.Fatal("the handler has run during the restore")
+			}
+			meshtest.Await(t, "the relay to wait", func() bool { return relayLog.Has(reason) })
+
+			restore(true)
+			shop.AwaitStatus(id, outbox.StatusDispatched)
+			billing.AwaitStatus(billing.Write(meshtest.Event("billing"))[0].Row.ID, outbox.StatusDispatched)
+			if effects := scan[int](t, billing.Env, `select count(*) from effect`); effects != 3 {
+				t.Errorf("got %d effects of 3 events", effects)
+			}
+		})
+	}
 }

@@ -55,7 +55,7 @@ func TestVanishedEventIsComparedWithAPayloadThatIsKeptOnce(t *testing.T) {
 		if got := s.vanished(began); got.WrittenAgain != 1 || scan[int](s.t, s.billing, countEmptied) != 1 {
 			s.t.Errorf("with the same payload: got %+v, want the event written again", got)
 		}
-		exec(s.t, s.billing, `alter table mesh.topic_event disable trigger user; update mesh.topic_event set payload = '2'`)
+		exec(s.t, s.billing, `alter table mesh.topic_event disable trigger user; update mesh.topic_event set payload = '2'; alter table mesh.topic_event enable trigger user`)
 		if got := s.vanished(began); got.KeysReused != 1 {
 			s.t.Errorf("with another payload: got %+v, want a reused key", got)
 		}

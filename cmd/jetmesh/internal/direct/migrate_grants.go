@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/pg/pgrights"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 
@@ -99,7 +100,7 @@ from pg_namespace n where nspname = $1`
 func grant(cmd *cobra.Command, conn *pgx.Conn, schema, kind, user string) (changed bool, err error) {
 	ctx := cmd.Context()
 	var before, after string
-	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, conn, readcommitted.Options, func(tx pgx.Tx) error {
 		// For a user who may read a table but does not own it, Postgres grants nothing and only warns.
 		var foreign string
 		err := tx.QueryRow(ctx, `select coalesce(min(relname::text), '') from pg_class c join pg_namespace n on n.oid = relnamespace
