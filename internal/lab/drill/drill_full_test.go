@@ -15,7 +15,7 @@ import (
 func TestMeshWithstandsFaults(t *testing.T) {
 	t.Parallel()
 	const seed = 1990689
-	kinds := slices.DeleteFunc(Kinds(1), func(k Kind) bool { return k == Clock || k == Truncate || k == Settings || k == Isolate })
+	kinds := slices.DeleteFunc(Kinds(1), func(k Kind) bool { return k == Clock || k == Truncate || k == Settings || k == Isolate || k == Vanish })
 	kinds = slices.DeleteFunc(kinds, func(k Kind) bool { return k == Rewind }) // it would hold up the wipe, and has a test of its own
 	report, err := Run(t.Context(), Config{Seed: seed, Duration: 25 * time.Second, Kinds: kinds, Ignore: []string{"pause"}, Progress: &lines{t: t}})
 	if err != nil {

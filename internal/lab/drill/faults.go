@@ -23,6 +23,8 @@ func (d *drill) inject(ctx context.Context, f Fault) error {
 		return d.pause(ctx, f)
 	case f.Kind == Isolate:
 		return d.isolate(ctx, f)
+	case f.Kind == Vanish:
+		return d.vanish(ctx, f.Target)
 	case isLink:
 		return d.injectNetworkFault(ctx, d.links[process+"/"+server], f)
 	case faultDomain(f.Target) == natsServer:

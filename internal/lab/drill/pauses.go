@@ -81,10 +81,10 @@ func canDelay(f Fault, process, subscription string) bool {
 	switch {
 	case f.Kind == Failover: // freezes all handlers
 		return true
-	case f.Kind == Isolate, target == postgresServer || target == process && server == postgresServer:
+	case f.Kind == Isolate, f.Kind == Vanish && target != process, target == postgresServer || target == process && server == postgresServer:
 		return subscription == workload.Once
 	case target == process:
-		return server == natsServer || f.Kind == Stop
+		return server == natsServer || f.Kind == Stop || f.Kind == Vanish
 	}
 	return faultDomain(target) == natsServer && f.Kind != Full
 }

@@ -43,6 +43,8 @@ const (
 	Pause Kind = "pause"
 	// Isolate cuts the active process of an ordered subscriber off from Postgres, until a standby has taken over.
 	Isolate Kind = "isolate"
+	// Vanish takes a machine away while it runs a transactional handler. No close reaches the servers.
+	Vanish Kind = "vanish"
 )
 
 // A Fault is one entry of a plan.
@@ -89,7 +91,7 @@ func (f Fault) String() string {
 var deck = []Kind{
 	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut, Rewind,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
-	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause, Isolate,
+	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause, Isolate, Vanish,
 }
 
 // deckOf returns the deck for a number of NATS servers. A cluster gets Replace in place of Wipe.
@@ -186,6 +188,8 @@ func (k Kind) targets(cluster int) []string {
 		return writers
 	case Isolate:
 		return []string{isolatedSubscriber}
+	case Vanish:
+		return slices.DeleteFunc(slices.Clone(handlers), func(p string) bool { return p == handlerWithOwnLimits })
 	case Pause:
 		return []string{workload.Plain, workload.Once, workload.Ordered, workload.Limited}
 	default:
@@ -270,6 +274,8 @@ func draw(r *rand.Rand, kind Kind) Fault {
 		f.For = 4*time.Second + length(3*time.Second, 8*time.Second, 20*time.Second)
 	case Isolate:
 		f.For = 30 * time.Second // an estimate: it lasts until the takeover
+	case Vanish:
+		f.For = 45 * time.Second // an estimate: it lasts until Postgres has freed the notes
 	case Full:
 		f.For = length(3*time.Second, 8*time.Second, 15*time.Second)
 	case Hold:

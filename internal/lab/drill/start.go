@@ -14,7 +14,7 @@ import (
 
 // start starts a process behind proxies of its own.
 func (d *drill) start(name, exe string, args ...string) error {
-	env := []string{clockVariable + "=" + d.clock(name), fmt.Sprint(workload.SeedVariable, "=", d.cfg.Seed)}
+	env := []string{clockVariable + "=" + d.clock(name), fmt.Sprint(workload.SeedVariable, "=", d.cfg.Seed), "PGAPPNAME=" + name}
 	if err := stepClock(d.clock(name), 0); err != nil {
 		return err
 	}
