@@ -110,7 +110,7 @@ func TestEventsThatWaitForTheirNotesAreNotBlamed(t *testing.T) {
 		o.Handle(sub)
 		time.Sleep(time.Minute)
 		causes := look[client.Overview](o, "/overview").Causes
-		if len(causes) != 1 || !strings.Contains(causes[0].Remedy, "the events are not at fault") {
+		if len(causes) != 1 || !strings.Contains(causes[0].Remedy, "events are not at fault") {
 			t.Errorf("want a notice that blames no event, got %+v", causes)
 		}
 	})
