@@ -22,7 +22,8 @@ const runSeparator = "#"
 // NewProcess returns a [Keeper.Process]. A process that is started again may have the same instance, but not its memory.
 func NewProcess(instance string) string { return instance + runSeparator + uuid.NewString()[:8] }
 
-// A Change is a database's move to another server, which may lack the last commits.
+// A Change is a database's move to another server, which may lack the last commits. It is in doubt until every process has
+// found its last effects there.
 type Change struct {
 	Period
 	Counter       int64    `json:"counter"`                 // the last one on the former server
@@ -32,8 +33,15 @@ type Change struct {
 
 // Alarming reports whether effects may be lost that no process can name.
 func (c *Change) Alarming(now time.Time) bool {
-	age := now.Sub(c.NoticedAt)
-	return len(c.Unchecked) > 0 && age > checkedWithin && age < ReportRetention
+	return c.doubt(now) != nil && now.Sub(c.NoticedAt) > checkedWithin
+}
+
+// doubt returns the period whose commits may be lost, or nil. c may be nil.
+func (c *Change) doubt(now time.Time) *Period {
+	if c == nil || len(c.Unchecked) == 0 || now.Sub(c.NoticedAt) >= ReportRetention {
+		return nil
+	}
+	return &c.Period
 }
 
 // noteChangeOfServer stores a change that the mark's copy does not show yet, and that this process has checked its work.
@@ -57,7 +65,7 @@ func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []W
 		}
 		next := *found
 		next.Unchecked = slices.DeleteFunc(slices.Clone(found.Unchecked), func(process string) bool { return checked && process == k.Process })
-		if stored != nil && len(stored.Unchecked) > 0 {
+		if stored.doubt(now) != nil {
 			next.Period = next.Including(&stored.Period)
 			next.Unchecked = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.Unchecked, stored.Unchecked))))
 		}
@@ -65,16 +73,13 @@ func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []W
 	})
 }
 
-// describeChange returns nil if no repair could bring anything back.
+// describeChange lists the processes whose last effects the mark does not cover.
 func (k *Keeper) describeChange(ctx context.Context, c *comparison, now time.Time) (*Change, error) {
 	change := &Change{Period: c.period(now), Counter: c.copy.Counter}
 	for _, l := range c.losses(change.Period, c.copy.Counter) {
 		if len(l.Parts) > 0 && !slices.Contains(change.Subscriptions, l.Subscription) {
 			change.Subscriptions = append(change.Subscriptions, l.Subscription)
 		}
-	}
-	if len(change.Subscriptions) == 0 {
-		return nil, nil
 	}
 	listed, err := roster.List(ctx, k.Store.bucket, now)
 	if err != nil {

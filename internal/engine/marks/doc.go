@@ -8,8 +8,8 @@
 // [Loss] for each consumer before it raises the counter again.
 //
 // The counter cannot prove the loss of the last seconds. So a process remembers each [Effect] until the next raise, and
-// looks for their notes when it finds another server. A missing note proves a loss too. A process that has died cannot
-// look, and then the [Change] of server raises an alarm as a doubt.
+// looks for their notes when it finds another server. A missing note proves a loss too. The [Change] of server is a doubt
+// until every process has looked. One that has died cannot, and then the doubt raises an alarm.
 //
 // The events of the database's own outbox need a repair only to keep their order, since their rows went back too. But those
 // that it had sent have vanished, and their keys may be used again. Its relay stores that period as a [Rewind].

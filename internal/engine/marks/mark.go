@@ -52,7 +52,6 @@ type mark struct {
 	Home     string             `json:"home"`
 	Timeline string             `json:"timeline"`
 	Readers  map[string]*reader `json:"readers,omitempty"`
-	Doubt    *Period            `json:"doubt,omitempty"`
 
 	// A stored mark may lack these two.
 	Server    string               `json:"server,omitempty"`
@@ -245,7 +244,7 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		return nil, errReadOnly
 	}
 	now := k.Store.now().UTC()
-	moved := k.standing.differsFrom(&c)
+	moved := k.standing.differsFrom(&c) || c.changedServer()
 	var missing missingWork
 	if moved {
 		if missing, err = k.findMissing(ctx, &c, work); err != nil {
@@ -270,7 +269,7 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		all.noteWork(c.database(), work)
 		all.noteWaits(standing, work)
 	})
-	if err == nil && (moved || c.changedServer()) {
+	if err == nil && moved {
 		err = k.noteChangeOfServer(ctx, &c, work, slices.ContainsFunc(found, (*Loss).Proven), now)
 	}
 	if err != nil {
@@ -301,9 +300,6 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 		if !found {
 			m.Began = now
 		}
-		if c.changedServer() && !c.wentBack() {
-			m.Doubt = new(c.period(now).Including(m.possiblyLostPeriod(now)))
-		}
 		if counter > m.Counter {
 			m.Counter = counter
 			m.At = now
@@ -319,15 +315,6 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 		k.raisedAt = now
 	}
 	return err
-}
-
-// possiblyLostPeriod returns the period whose commits may have been lost when the database last changed its server. It
-// returns nil if there is none, or if the change was noticed more than ReportRetention ago.
-func (m *mark) possiblyLostPeriod(now time.Time) *Period {
-	if m.Doubt == nil || now.Sub(m.Doubt.NoticedAt) > ReportRetention {
-		return nil
-	}
-	return m.Doubt
 }
 
 // add notes the work that came before a counter.

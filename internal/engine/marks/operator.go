@@ -35,14 +35,12 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 		in.Readers = append(in.Readers, w)
 	}
 	now := k.Store.now().UTC()
-	in.Doubt = c.copy.possiblyLostPeriod(now)
 	if c.wentBack() {
 		in.Losses = c.losses(c.period(now), c.row.Counter)
-	} else if c.changedServer() {
-		in.Doubt = new(c.period(now).Including(in.Doubt))
 	}
-	if in.Doubt == nil {
-		return in, nil
+	in.Doubt, err = k.readDoubt(ctx, &c, now)
+	if err != nil || in.Doubt == nil {
+		return in, err
 	}
 	for _, l := range c.losses(*in.Doubt, c.copy.Counter) {
 		l.Counter = 0
@@ -51,23 +49,31 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 	return in, nil
 }
 
-// EndDoubt ends the alarm of a change of server, and forgets the doubt whose repair an operator has approved. A doubt that
-// has grown since then stays.
+// readDoubt returns the period that is in doubt after changes of server, also one that no process has stored yet. It returns
+// nil if there is none.
+func (k *Keeper) readDoubt(ctx context.Context, c *comparison, now time.Time) (*Period, error) {
+	all, err := k.Store.Rewinds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stored := all.Changes[c.nextID].doubt(now)
+	if c.wentBack() || !c.changedServer() {
+		return stored, nil
+	}
+	found, err := k.describeChange(ctx, c, now)
+	if found.doubt(now) == nil {
+		return stored, err
+	}
+	return new(found.Including(stored)), nil
+}
+
+// EndDoubt ends the doubt whose repair an operator has approved, and its alarm. A doubt that has grown since then stays.
 func (k *Keeper) EndDoubt(ctx context.Context, decided *Period) error {
-	err := k.Store.changeRewinds(ctx, func(all *Rewinds) {
-		if c := all.Changes[k.id]; c != nil {
+	return k.Store.changeRewinds(ctx, func(all *Rewinds) {
+		if c := all.Changes[k.id]; c != nil && decided != nil && decided.Covers(c.Period) {
 			c.Unchecked = nil
 		}
 	})
-	if err != nil || decided == nil {
-		return err
-	}
-	_, err = kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
-		ends := m.Doubt != nil && decided.Covers(*m.Doubt)
-		m.Doubt = nil
-		return ends
-	})
-	return err
 }
 
 // Accept forgets the database's losses and doubts. It adds nothing to the losses, so it also works when they are too large.

@@ -542,14 +542,17 @@ func TestFailoverRaisesTheAlarmOnlyIfItLosesWork(t *testing.T) {
 			s.billing.Handle(s.subscription())
 			meshtest.Await(t, "the mark to be compared", func() bool { return scan[int](t, s.billing, `select counter from mesh.mark`) > before })
 			s.expectAlarm(loses)
-			want := map[bool]string{false: repair.InDoubt, true: repair.Lost}[loses]
-			if got := s.report().Subscribers; len(got) != 1 || got[0].State != want {
-				t.Fatalf("got %+v, want %s", got, want)
+			if !loses {
+				if report := s.report(); len(report.Subscribers) > 0 || report.Alarms {
+					t.Errorf("got %+v, want nothing to repair", report)
+				}
+				s.expectEntries(false)
+				return
 			}
-			meshtest.Await(t, "the repair to be approved", func() bool { // a doubt asks only relays that are seen at work
-				report, err := repair.Start(t.Context(), s.operator(), repair.Options{})
-				return err == nil && len(report.Subscribers) == 1 && !report.Needed()
-			})
+			if got := s.report().Subscribers; len(got) != 1 || got[0].State != repair.Lost {
+				t.Fatalf("got %+v, want a loss", got)
+			}
+			s.recover(repair.Options{})
 			if got := s.awaitEnd(); got.State != repair.Repaired {
 				t.Errorf("got %+v", got)
 			}
