@@ -259,11 +259,13 @@ func (s *survey) findFlows(ctx context.Context, f *findings) error {
 	sum, err := flowstore.Store{DB: s.cfg.DB, Schema: s.cfg.Schema}.Summary(ctx)
 	for _, g := range sum.Groups {
 		name := g.Sample.Definition
-		key, advice := flowPrefix+name, "fix the cause and retry the flows, or finish their work by hand and resolve them."
+		key, prefix := flowPrefix+name, flowPrefix
+		advice := "fix the cause and retry the flows, or finish their work by hand and resolve them."
 		switch g.Condition {
 		case flowstore.Dead:
 		case flowstore.Flagged:
 			key += " (flagged)"
+			prefix = flaggedFlowPrefix
 			advice = "settle what each flow's error names, then resolve it."
 		default:
 			continue
@@ -273,7 +275,7 @@ func (s *survey) findFlows(ctx context.Context, f *findings) error {
 			sample = sampleOf(g.Sample.AggregateType, g.Sample.AggregateID, sample)
 		}
 		f.Problems = append(f.Problems, problem{
-			Source: SourceSagaDead, Key: key, Name: flowPrefix + name, Type: name, Advice: advice + "\njetmesh " + g.Command(),
+			Source: SourceSagaDead, Key: key, Name: prefix + name, Type: name, Advice: advice + "\njetmesh " + g.Command(),
 			Cause: Cause{
 				Text: quantity.Grouped(g.Count, g.Condition+" flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sample,
 				Link: s.link(url.Values{"state": {g.Condition}, "name": {name}}, "flows"),

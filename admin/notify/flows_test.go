@@ -18,10 +18,16 @@ func TestDeadFlowOpensAnIncident(t *testing.T) {
 	env := meshtest.New(t)
 	hook, c := newReceiver(t, nil), new(clock)
 	env.Relay(outbox.RelayConfig{})
-	id := flowshop.Open(t, env).Dead("O-1")
+	shop := flowshop.Open(t, env)
+	id := shop.Dead("O-1")
 	n, _ := start(t, notify.Config{Mesh: meshOn(t, env.NC), DB: env.Pool, HTTP: httpClient(t), ConsoleURL: console, Logger: env.Log}, c.drive)
 	create(t, n, notify.Rule{Name: "on-call", Source: notify.SourceSagaDead, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
 	contains(t, awaitAlert(t, n, c, hook, "ship-order has 1 dead flow"), "order O-1: consumer depot refused", "/flows?name=ship-order&state=dead")
 	must(flowstore.Store{DB: env.Pool}.Act(t.Context(), id, flowstore.Action{Name: flowstate.ActionResolve}))
 	awaitAlert(t, n, c, hook, "Resolved: ship-order has no dead flows")
+
+	id = shop.Flagged("O-2")
+	awaitAlert(t, n, c, hook, "ship-order has 1 flagged flow")
+	must(flowstore.Store{DB: env.Pool}.Act(t.Context(), id, flowstore.Action{Name: flowstate.ActionResolve}))
+	awaitAlert(t, n, c, hook, "Resolved: ship-order has no flagged flows")
 }

@@ -51,19 +51,27 @@ var alertWordings = map[string]alertWording{
 	SourceOutboxUnhealthy:       {"", "%[1]s needs attention", "%s no longer needs attention", "the rest of the mesh"},
 }
 
-// flowPrefix begins the name of an incident about flows, which share their source with sagas.
-const flowPrefix = "flow "
+// These begin the names of incidents about flows, which share their source with sagas.
+const (
+	flowPrefix        = "flow "
+	flaggedFlowPrefix = "flagged flow "
+)
 
-var flowWording = alertWording{unit: "dead flow", openTitle: "%[1]s has %[2]s", resolvedTitle: "%s has no dead flows"}
+var flowWordings = map[string]alertWording{
+	flowPrefix:        {unit: "dead flow", openTitle: "%[1]s has %[2]s", resolvedTitle: "%s has no dead flows"},
+	flaggedFlowPrefix: {unit: "flagged flow", openTitle: "%[1]s has %[2]s", resolvedTitle: "%s has no flagged flows"},
+}
 
 const maxListedCauses = 5 // causes listed in one alert
 
 // describe fills in the alert's title, causes and advice. Causes that were not reported before come first.
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
 	w, shown := alertWordings[a.Source], oneLine(name)
-	if definition, ok := strings.CutPrefix(shown, flowPrefix); ok && a.Source == SourceSagaDead {
-		w = flowWording
-		shown = definition
+	for prefix, wording := range flowWordings {
+		if definition, ok := strings.CutPrefix(oneLine(name), prefix); ok && a.Source == SourceSagaDead {
+			w = wording
+			shown = definition
+		}
 	}
 	retried, retrying := strings.CutPrefix(oneLine(name), retriesPrefix)
 	retrying = retrying && retryWordings[a.Source] != alertWording{}

@@ -66,6 +66,9 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	m.Failure = a.failure
 	m.Permanent = a.permanent
 	m.Restored = restored
+	if recorded, err := h.recordEarlier(ctx, tx, d, &row, m); recorded || err != nil {
+		return err
+	}
 	switch {
 	case m.Type == flowstate.TypeTimer:
 		m.Expected, m.Unwatched, err = tx.Gaps(ctx, &row.Flow)
@@ -182,7 +185,7 @@ func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx,
 		return tx.Keep(ctx, h.def.Name, d.AggregateID, d.TraceID, m)
 	}
 	if key, err := saga.ParseKey(m.Key); err == nil {
-		if err := h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, m); err != nil {
+		if _, err := h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, m); err != nil {
 			return err
 		}
 	}
@@ -194,34 +197,51 @@ func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx,
 
 var errStartedMeanwhile = errors.New("flow: the flow has started meanwhile")
 
+// recordEarlier records an answer to a lost or purged flow whose id another flow has now. The answer says nothing about that
+// newer flow.
+func (h *handler[S, Tx]) recordEarlier(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte], newer *flowstore.Row, m flowstate.Message) (recorded bool, err error) {
+	key, malformed := saga.ParseKey(m.Key)
+	if malformed != nil || key.Saga == newer.ID {
+		return false, nil
+	}
+	recorded, err = h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, m)
+	if errors.Is(err, errStartedMeanwhile) { // the key's flow exists, with another id
+		return false, nil
+	}
+	if recorded {
+		d.Note("it answers an earlier flow with this id, which is lost or purged")
+	}
+	return recorded, err
+}
+
 // recordLost records a successful reply whose flow does not exist, or an undo whose flow a restore has lost. It creates the
 // placeholder of [flowstate.Lost], or adds the message to an existing placeholder.
-func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (err error) {
-	if m.Type == flowstate.TypeUndone {
-		if m.Restored, err = tx.Restored(ctx, f.ID); err != nil {
-			return err
-		}
+func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (recorded bool, err error) {
+	succeeded := m.Type == flowstate.TypeReplied && !m.Repeat
+	if !succeeded && m.Type != flowstate.TypeUndone && !m.ForgottenUndo {
+		return false, nil
 	}
-	if succeeded := m.Type == flowstate.TypeReplied && !m.Repeat; !succeeded && !m.Restored && !m.ForgottenUndo {
-		return nil
+	m.Restored, err = tx.Restored(ctx, f.ID)
+	if err != nil || m.Type == flowstate.TypeUndone && !m.Restored {
+		return false, err
 	}
 	if first, err := tx.Insert(ctx, flowstate.Lost(h.def, f, m)); first || err != nil {
-		return err
+		return first, err
 	}
 	row, err := tx.Lock(ctx, h.def.Name, f.ID)
 	if err == nil {
-		return tx.Save(ctx, row, flowstate.Next(h.def, row.Flow, m))
+		return true, tx.Save(ctx, row, flowstate.Next(h.def, row.Flow, m))
 	}
 	if !errors.Is(err, flowstore.ErrNotFound) {
-		return err
+		return false, err
 	}
 	switch _, err := tx.Lock(ctx, h.def.Name, m.AggregateID); {
 	case err == nil:
-		return errStartedMeanwhile
+		return false, errStartedMeanwhile
 	case errors.Is(err, flowstore.ErrNotFound): // the key belongs to a flow with another aggregate id
-		return nil
+		return false, nil
 	default:
-		return err
+		return false, err
 	}
 }
 

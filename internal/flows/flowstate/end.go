@@ -92,6 +92,8 @@ func (t *transition) reportLooseEnd(l LooseEnd) {
 	t.addLooseEnd(l)
 	switch {
 	case !t.State.Finished():
+	case t.m.Restored && t.awaitsRestart():
+		t.wait(0)
 	case t.State == Resolved || t.Erased:
 		t.schedulePurgeOrFlag()
 	default:
@@ -225,9 +227,9 @@ func (t *transition) schedulePurgeOrFlag() {
 }
 
 // Lost returns a flagged placeholder flow for a successful reply whose flow does not exist, because the database has lost
-// the flow's start or the flow was purged. After a restore, the message may also tell of an undo. The placeholder uses its
-// UUID as its aggregate id, so that a real flow can still start with the application's id. The caller must set ID and
-// TraceID in f.
+// the flow's start or the flow was purged. After a restore, the message may also tell of an undo, and the flag waits for the
+// end of the repair. The placeholder uses its UUID as its aggregate id, so that a real flow can still start with the
+// application's id. The caller must set ID and TraceID in f.
 func Lost(def *Definition, f Flow, m Message) Result {
 	f.Definition = def.Name
 	f.AggregateType = def.AggregateType
@@ -244,6 +246,7 @@ func Lost(def *Definition, f Flow, m Message) Result {
 		t.noteEarlyUndo()
 		return t.result()
 	}
-	t.reportLooseEnd(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged", m.Key, m.AggregateID)})
+	t.reportLooseEnd(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged"+notOfNewerFlow,
+		m.Key, m.AggregateID)})
 	return t.result()
 }

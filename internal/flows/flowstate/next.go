@@ -49,7 +49,7 @@ func Next(def *Definition, f Flow, m Message) Result {
 	switch {
 	case m.Type == TypeTimer && (m.Timer != f.Timer || f.DueAt.IsZero()), m.Action != "" && f.Allows(m.Action) != nil:
 		return Result{Flow: f}
-	case m.Type == TypeTimer && f.State.Finished() && !m.Expected && !def.keepsLonger(&f, m.Now):
+	case m.Type == TypeTimer && f.State.Finished() && !m.Expected && !f.awaitsRestart() && !def.keepsLonger(&f, m.Now):
 		return Result{Flow: f, Purge: true}
 	}
 	t := newTransition(def, f, m)
@@ -122,6 +122,8 @@ func (t *transition) handleTimer() {
 	switch i := t.Current(); {
 	case t.m.Expected: // those events are older than the timer, so let them go first
 		t.setTimer(time.Second)
+	case t.awaitsRestart():
+		t.handleRestartTimer()
 	case t.State.Finished(): // see keepsLonger
 		t.Retention = t.def.Retention
 		t.setTimer(t.Since.Add(t.Retention).Sub(t.m.Now))

@@ -3,6 +3,7 @@ package flowstate
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // A restore sets a flow back, but not its participants. The repair sends their answers again, in no reliable order. So a
@@ -26,8 +27,11 @@ func (t *transition) earlyAnswer() LooseEnd {
 func (t *transition) noteEarlyUndo() {
 	key := clean(t.m.Key)
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool { return l.Key == key })
-	t.reportLooseEnd(LooseEnd{Key: key, Answer: Answer{Type: TypeUndone},
-		Mismatch: fmt.Sprintf("request %s for %s had an undo before a restore, which has lost the record of both", key, clean(t.m.AggregateID))})
+	text := fmt.Sprintf("request %s for %s had an undo before a restore, which has lost the record of both", key, clean(t.m.AggregateID))
+	if t.IsLost() {
+		text += notOfNewerFlow
+	}
+	t.reportLooseEnd(LooseEnd{Key: key, Answer: Answer{Type: TypeUndone}, Mismatch: text})
 }
 
 // keepEarlyUndo lets an undone flow remember a request that it had undone before the restore. The request's success may
@@ -84,3 +88,21 @@ func (t *transition) resumeStep(s *Step, early *Answer) (goOn bool) {
 
 // IsLost reports whether the flow is a placeholder that [Lost] has made.
 func (f *Flow) IsLost() bool { return f.AggregateID == f.ID && len(f.Steps) == 0 }
+
+// notOfNewerFlow ends a placeholder's text, since the application may give the lost flow's id to another order.
+const notOfNewerFlow = "; a newer flow with that id has not sent this request"
+
+// restartWithin is how long after a repair a lost flow may still start again, as from the Done of a flow that has waited.
+const restartWithin = 15 * time.Second
+
+// awaitsRestart reports whether the flow is a placeholder whose flag waits, because the repair may start its flow again.
+func (f *Flow) awaitsRestart() bool { return f.IsLost() && len(f.LooseEnds) > 0 && f.Problem == "" }
+
+// handleRestartTimer flags a placeholder at its second timer. The first is due at once, and so fires when the repair ends.
+func (t *transition) handleRestartTimer() {
+	if t.DueAt.Equal(t.Since) {
+		t.wait(restartWithin)
+		return
+	}
+	t.schedulePurgeOrFlag()
+}
