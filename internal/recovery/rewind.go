@@ -6,9 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/outbox"
 )
@@ -95,17 +98,30 @@ func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
 		v.sent.NoticedAt = op.Mesh.Now().UTC()
 		return s.storeRewind(ctx, s.rewinds[s.source()].with(v.sent))
 	}
-	return s.store.Review(ctx, s.source()) // also without a period, since the relay may find the loss only later
+	return s.review(ctx)
 }
 
+// storeRewind ends the alarm also without a period, since the relay may find the loss only later.
 func (s *survey) storeRewind(ctx context.Context, r rewind) error {
-	if r.Since.IsZero() {
-		return nil
+	if !r.Since.IsZero() {
+		if err := s.bucket().Set(ctx, floors.Rewind.Key(s.source()), r); err != nil {
+			return err
+		}
 	}
-	if err := s.bucket().Set(ctx, floors.Rewind.Key(s.source()), r); err != nil {
-		return err
+	return s.review(ctx)
+}
+
+// review ends the outbox's alarm. The database gets the time first, so that a relay can tell from it whether a loss came
+// before the review or after it. If the database refuses that, the next loss that a relay finds raises the alarm.
+func (s *survey) review(ctx context.Context) error {
+	db := databaseOf(s.op)
+	now := s.op.Mesh.Now().Add(time.Microsecond - 1).Truncate(time.Microsecond) // as Postgres stores it
+	_, err := db.Exec(ctx, db.schema.SQL(`update {{schema}}.meta set reviewed_at = $1`), now)
+	code := anydriver.SQLState(err)
+	if err != nil && code != pgerrcode.ReadOnlySQLTransaction && code != pgerrcode.InsufficientPrivilege {
+		return fmt.Errorf("note that the vanished events were listed: %w", err)
 	}
-	return s.store.Review(ctx, s.source())
+	return s.store.Review(ctx, s.source(), now)
 }
 
 // wentBackToo reports whether another outbox has itself lost events whose effects a loss may have taken.

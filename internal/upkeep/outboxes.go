@@ -75,7 +75,7 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 	if err := reports.MarkRetired(ctx, report); err != nil {
 		return 0, err
 	}
-	if err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Review(ctx, source); err != nil {
+	if err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Review(ctx, source, m.Now()); err != nil {
 		return 0, err
 	}
 	if err := stream.Purge(ctx, jetstream.WithPurgeSubject(m.Names.OutcomeSubject(source))); err != nil {

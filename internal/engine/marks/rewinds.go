@@ -25,7 +25,7 @@ type Rewinds struct {
 type Rewind struct {
 	Former     []string  `json:"former,omitempty"`    // the source ids under which it may have sent the lost events
 	Proven     Period    `json:"proven,omitzero"`     // the latest period in which commits are known to be lost
-	ReviewedAt time.Time `json:"reviewedAt,omitzero"` // when an operator last saw the vanished events
+	ReviewedAt time.Time `json:"reviewedAt,omitzero"` // when an operator last saw the vanished events; table meta has it too
 }
 
 // Alarming reports whether the outbox has lost commits since an operator last looked.
@@ -45,23 +45,48 @@ func (s Store) Rewinds(ctx context.Context) (all Rewinds, err error) {
 	return all, err
 }
 
+// A FoundRewind is what a relay has found on a database that may lack commits.
+type FoundRewind struct {
+	Period
+	Proven bool
+	// These are the outbox's last review according to NATS, and according to the database, which must be read later.
+	Reviewed, KeptReview time.Time
+}
+
 // NoteRewind stores the former ids of an outbox, and the period if its loss is proven. Its relay must do so before it sends another event.
-func (s Store) NoteRewind(ctx context.Context, source string, former []string, p Period, proven bool) error {
+//
+// A review covers only the history that has it. A database that lacks the last review went back in time after that.
+func (s Store) NoteRewind(ctx context.Context, source string, former []string, found FoundRewind) error {
 	return s.changeRewind(ctx, source, func(r *Rewind) {
 		r.Former = former
-		switch {
-		case !proven:
-		case r.Alarming():
-			r.Proven = p.Including(&r.Proven)
-		default:
-			r.Proven = p
+		if !found.Proven {
+			return
+		}
+		p := found.Period
+		if r.Alarming() {
+			p = p.Including(&r.Proven)
+		}
+		if found.KeptReview.Before(found.Reviewed) {
+			p = p.Including(&Period{Since: p.Since, Until: found.Reviewed})
+		}
+		r.Proven = p
+		if !r.ReviewedAt.After(found.Reviewed) { // or another review has come meanwhile
+			r.ReviewedAt = found.KeptReview
 		}
 	})
 }
 
-// Review ends the alarm of an outbox.
-func (s Store) Review(ctx context.Context, source string) error {
-	return s.changeRewind(ctx, source, func(r *Rewind) { r.ReviewedAt = s.now().UTC() })
+// ReviewedAt returns the time of an outbox's last review, or zero.
+func (all Rewinds) ReviewedAt(source string) time.Time {
+	if r := all.Outboxes[source]; r != nil {
+		return r.ReviewedAt
+	}
+	return time.Time{}
+}
+
+// Review ends the alarm of an outbox for the losses up to a time.
+func (s Store) Review(ctx context.Context, source string, at time.Time) error {
+	return s.changeRewind(ctx, source, func(r *Rewind) { r.ReviewedAt = at.UTC() })
 }
 
 func (s Store) changeRewind(ctx context.Context, source string, fn func(*Rewind)) error {

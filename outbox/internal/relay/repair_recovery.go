@@ -42,6 +42,8 @@ type dbCheckpoint struct {
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 	// Recovered is when Unsure was set, by the mesh's clock.
 	Recovered time.Time `json:"recovered,omitzero"`
+	// Provisional says that the session had not begun to work; see [lease.checkpointPosition].
+	Provisional bool `json:"provisional,omitempty"`
 	// Repairs is always true. Without it, a forgotten `jetmesh recover` of 0.8 would leave this outbox out in silence.
 	Repairs bool `json:"repairs"`
 

@@ -33,9 +33,9 @@ func (r *recovery) lacksOwnRenewal() bool {
 	return own != nil && own.home == l.home && l.previousEnd != nil && l.previousEnd.Before(own.position.Load().Lease)
 }
 
-// selectLastSent finds when the last event was written that a relay has worked on.
+// selectLastSent finds when the last event was written that a relay has worked on, and when `jetmesh recover` last ran.
 const selectLastSent = `
-select now(), coalesce((select created_at from {{schema}}.outbox where status <> 'pending' order by seq desc limit 1), stream_created, now())
+select now(), coalesce((select created_at from {{schema}}.outbox where status <> 'pending' order by seq desc limit 1), stream_created, now()), reviewed_at
 from {{schema}}.meta`
 
 // publishRewind stores the period in which the outbox may have lost events that it had sent.
@@ -43,27 +43,48 @@ func (r *recovery) publishRewind(ctx context.Context, d *doubt, earlier dbCheckp
 	if !d.lost && d.sent.recorded {
 		return nil
 	}
-	var now, since time.Time
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectLastSent)).Scan(&now, &since); err != nil {
+	stored, err := r.marks().Rewinds(ctx)
+	if err != nil {
+		return fmt.Errorf("read the outbox's earlier losses: %w", err)
+	}
+	found := marks.FoundRewind{Reviewed: stored.ReviewedAt(r.sourceID)}
+	found.NoticedAt = r.m.Now().UTC()
+	found.Until = r.lastSignOfHistory(d, earlier).UTC()
+	var now, lastSent time.Time
+	var review *time.Time
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectLastSent)).Scan(&now, &lastSent, &review); err != nil {
 		return fmt.Errorf("read the time of the last sent event: %w", err)
 	}
+	if review != nil {
+		found.KeptReview = review.UTC()
+	}
+	found.Since = found.NoticedAt.Add(lastSent.Sub(now))
 	// The last renewal dates the loss, unless it may be that of a session on the new server.
 	if end := r.lease.previousEnd; end != nil && (!end.After(earlier.Database.Lease) || r.lease.previousHolder == earlier.Holder) {
-		since = end.Add(-r.tuning.Lease)
+		found.Since = found.NoticedAt.Add(end.Sub(now) - r.tuning.Lease)
+	} else if !found.Until.IsZero() && found.Since.After(found.Until) { // that event is of the new history, or there is none
+		found.Since = found.Until
 	}
-	noticed := r.m.Now().UTC()
-	p := marks.Period{Since: noticed.Add(since.Sub(now)), NoticedAt: noticed}
-	p.Until = latest(latest(p.Since, earlier.Database.Asked), d.sent.lastLost)
-	if own := r.checkedLease; own != nil {
-		p.Until = latest(p.Until, own.position.Load().Asked)
-	}
-	p.Until = p.Until.UTC()
+	found.Until = latest(found.Since, found.Until)
 	// An adopted copy counts as behind because nothing shows that it is whole. Only a missing event proves it.
-	proven := d.lost && (earlier.Home == r.lease.home || len(d.sent.missing) > 0)
-	if err := r.marks().NoteRewind(ctx, r.sourceID, r.formerSources, p, proven); err != nil {
+	found.Proven = d.lost && (earlier.Home == r.lease.home || len(d.sent.missing) > 0)
+	if err := r.marks().NoteRewind(ctx, r.sourceID, r.formerSources, found); err != nil {
 		return fmt.Errorf("store the period that the database has lost: %w", err)
 	}
 	return nil
+}
+
+// lastSignOfHistory returns the latest time at which a relay is known to have worked on the lost history, or zero. A time of
+// the new history would raise the alarm for a loss that an operator has already reviewed.
+func (r *recovery) lastSignOfHistory(d *doubt, earlier dbCheckpoint) time.Time {
+	last := d.sent.lastLost
+	if !earlier.Provisional {
+		last = latest(last, earlier.Database.Asked)
+	}
+	if own := r.checkedLease; own != nil {
+		last = latest(last, own.position.Load().Asked)
+	}
+	return last
 }
 
 func latest(a, b time.Time) time.Time {

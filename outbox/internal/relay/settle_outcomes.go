@@ -107,6 +107,7 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 	if source == r.sourceID {
 		known := r.checkpoint
 		known.Database, provisional = r.lease.checkpointPosition()
+		known.Provisional = provisional
 		var err error
 		if metadata, err = known.metadata(); err != nil {
 			return nil, err

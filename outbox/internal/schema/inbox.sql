@@ -142,7 +142,7 @@ begin
     if not has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user::text), '{{schema}}.inbox', 'insert') then
         raise insufficient_privilege using message = 'permission denied for table inbox';
     end if;
-    update {{schema}}.inbox i set key = fence, aggregate = generation, digest = null, handled_at = clock_timestamp()
+    update {{schema}}.inbox i set key = fence, aggregate = generation, handled_at = clock_timestamp()
     where (i.subscription, i.consumer, i.event_type) = (note_to_fence.subscription, note_to_fence.consumer, note_to_fence.event_type)
         and i.key = any(keys) and i.event_id = lower(note_to_fence.event_id) and i.handled_at = now();
     return found;

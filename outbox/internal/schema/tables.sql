@@ -25,7 +25,8 @@ create table {{schema}}.meta (
     unowned_from     jsonb not null default '{}',
     -- By consumer: a time by which all of its purged events were settled that had been written, not published.
     purged_written   jsonb not null default '{}',
-    keep_payloads    text -- a sharedpayload.Mode; null if no copy has ever shared its payload
+    keep_payloads    text, -- a sharedpayload.Mode; null if no copy has ever shared its payload
+    reviewed_at      timestamptz -- when `jetmesh recover` last listed the vanished events, by the mesh's clock
 ) with (fillfactor = 20); -- updated all the time: room for new versions in the one page
 
 -- Each write needs two facts from the row of meta, which the relay updates every second. While an old snapshot is open, the row's
