@@ -37,53 +37,57 @@ type DeadEventStep struct {
 
 // markDead marks a saga and its unfinished steps as dead and writes the DeadEventType event, in one transaction.
 func (r *Relay) markDead(ctx context.Context, c *claim) error {
-	var notes relayNotes
-	if r.cfg.BarrierRetention > 0 && r.cfg.BarrierRetention < defaultBarrierRetention {
-		notes.BarrierRetention = r.cfg.BarrierRetention
-	}
 	return outbox.New(r.cfg.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}
-		d := DeadEvent{ID: c.ID, Name: c.name}
-		rows, err := tx.Query(ctx, r.cfg.Schema.SQL(`
-			update {{schema}}.saga set outcome = 'dead', owner = '', settled_at = now(), updated_at = now(), result = $3::json
-			where id = $1::uuid and outcome = 'aborting' and epoch = $2 returning coalesce(cause, ''), attempts, created_at`), c.ID, c.Epoch, nullIfEmpty(notes.addTo(c.undoState)))
-		if err != nil {
-			return fmt.Errorf("saga: give up a saga: %w", err)
-		}
-		known := false
-		if _, err = pgx.ForEachRow(rows, []any{&d.Cause, &d.Attempts, &d.CreatedAt}, func() error { known = true; return nil }); err != nil {
-			return fmt.Errorf("saga: give up a saga: %w", err)
-		}
-		if !known {
-			return ErrFenced
-		}
-		rows, err = tx.Query(ctx, r.cfg.Schema.SQL(`
-			with dead as (
-				update {{schema}}.saga_step set state = 'DEAD', updated_at = now(), error = case state
-					when 'COMPENSATING' then concat_ws('; earlier: ', 'the process ended or lost its lease during this compensation', error)
-					else error end
-				where saga_id = $1::uuid and state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED') returning seq, code, error
-			)
-			select seq, code, left(coalesce(error, ''), 500) from dead order by seq`), c.ID)
-		if err != nil {
-			return fmt.Errorf("saga: give up its steps: %w", err)
-		}
-		if d.Steps, err = pgx.CollectRows(rows, pgx.RowToStructByPos[DeadEventStep]); err != nil {
-			return fmt.Errorf("saga: give up its steps: %w", err)
-		}
-		payload, err := json.Marshal(d)
-		if err != nil {
-			return fmt.Errorf("saga: encode the event of a dead saga: %w", err)
-		}
-		event := deadEvent(r.cfg.DeadConsumer, c.ID)
-		event.TraceID, event.Payload = c.traceID, payload
-		event.IdempotencyKey = fmt.Sprintf("saga-dead:%s:%d", c.ID, c.Epoch)
-		_, err = outbox.New(nil).WithSchema(r.cfg.Schema).Write(ctx, tx, event)
-		fault("bury")
-		return outboxError(err)
+		return r.markDeadIn(ctx, tx, c)
 	})
+}
+
+func (r *Relay) markDeadIn(ctx context.Context, tx pgx.Tx, c *claim) error {
+	var notes relayNotes
+	if r.cfg.BarrierRetention > 0 && r.cfg.BarrierRetention < defaultBarrierRetention {
+		notes.BarrierRetention = r.cfg.BarrierRetention
+	}
+	d := DeadEvent{ID: c.ID, Name: c.name}
+	rows, err := tx.Query(ctx, r.cfg.Schema.SQL(`
+		update {{schema}}.saga set outcome = 'dead', owner = '', settled_at = now(), updated_at = now(), result = $3::json
+		where id = $1::uuid and outcome = 'aborting' and epoch = $2 returning coalesce(cause, ''), attempts, created_at`), c.ID, c.Epoch, nullIfEmpty(notes.addTo(c.undoState)))
+	if err != nil {
+		return fmt.Errorf("saga: give up a saga: %w", err)
+	}
+	known := false
+	if _, err = pgx.ForEachRow(rows, []any{&d.Cause, &d.Attempts, &d.CreatedAt}, func() error { known = true; return nil }); err != nil {
+		return fmt.Errorf("saga: give up a saga: %w", err)
+	}
+	if !known {
+		return ErrFenced
+	}
+	rows, err = tx.Query(ctx, r.cfg.Schema.SQL(`
+		with dead as (
+			update {{schema}}.saga_step set state = 'DEAD', updated_at = now(), error = case state
+				when 'COMPENSATING' then concat_ws('; earlier: ', 'the process ended or lost its lease during this compensation', error)
+				else error end
+			where saga_id = $1::uuid and state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED') returning seq, code, error
+		)
+		select seq, code, left(coalesce(error, ''), 500) from dead order by seq`), c.ID)
+	if err != nil {
+		return fmt.Errorf("saga: give up its steps: %w", err)
+	}
+	if d.Steps, err = pgx.CollectRows(rows, pgx.RowToStructByPos[DeadEventStep]); err != nil {
+		return fmt.Errorf("saga: give up its steps: %w", err)
+	}
+	payload, err := json.Marshal(d)
+	if err != nil {
+		return fmt.Errorf("saga: encode the event of a dead saga: %w", err)
+	}
+	event := deadEvent(r.cfg.DeadConsumer, c.ID)
+	event.TraceID, event.Payload = c.traceID, payload
+	event.IdempotencyKey = fmt.Sprintf("saga-dead:%s:%d", c.ID, c.Epoch)
+	_, err = outbox.New(nil).WithSchema(r.cfg.Schema).Write(ctx, tx, event)
+	fault("bury")
+	return outboxError(err)
 }
 
 func deadEvent(consumer, id string) mesh.Event {

@@ -77,6 +77,8 @@
 //     counts too. After the fifth failed pass the saga is dead and a mesh.saga.dead event is written.
 //     [Operator.Replay] restarts the compensation. Within RelayConfig.RetryFor, a pass that fails but ends sets the
 //     count back to one.
+//   - A failover or a restore can take rows of a running saga. So a saga that fails first records its missing steps again
+//     from memory. If its header is missing after COMMIT was sent, it is recorded as dead, and nothing is undone.
 //   - If no relay runs, any executor with its actions claims an overdue saga; see [New].
 //   - The executor's immediate rollback and the relay run the same Compensate, with the stored request and result.
 //     Leases and delays use only the database's clock.

@@ -44,12 +44,13 @@ var (
 )
 
 var (
-	errNoSave    = errors.New("saga: the Work has no Save")
-	errSaveEnded = errors.New("saga: Save ended the transaction: send no COMMIT or ROLLBACK, and return an error to roll back")
-	errGoexit    = errors.New("the action ended its goroutine without returning")
-	errPanic     = errors.New("saga: a callback panicked")
+	errNoSave       = errors.New("saga: the Work has no Save")
+	errSaveEnded    = errors.New("saga: Save ended the transaction: send no COMMIT or ROLLBACK, and return an error to roll back")
+	errFalseSuccess = errors.New("saga: the Transactor reports success of a transaction that failed")
+	errGoexit       = errors.New("the action ended its goroutine without returning")
+	errPanic        = errors.New("saga: a callback panicked")
 	// errLogLost means that the saga's row has vanished: a lagging standby was promoted, or a backup was restored.
-	errLogLost      = errors.New("the log has lost the saga")
+	errLogLost      = errors.New("saga: the database has lost the saga, in a failover or a restore")
 	errRulesTimeout = errors.New("saga: Rules or Apply took longer than Config.RulesTimeout")
 )
 

@@ -119,22 +119,6 @@ func TestLostAnswerOfEachStatement(t *testing.T) {
 	}
 }
 
-// The log has lost a saga whose calls were made: a standby that lagged is the primary now. The caller is not told that they were undone.
-func TestSagaMissingFromTheLogIsReportedAsNotUndone(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	o := w.order("", ok)
-	c := o.command()
-	c.Rules = func(context.Context, *order) error {
-		w.exec(`delete from mesh.saga`)
-		return ruleBig
-	}
-	var left *saga.CompensationError
-	if err := saga.Execute(t.Context(), w.executor(), c); !errors.As(err, &left) || left.Relay || !errors.Is(err, ruleBig) || !strings.Contains(err.Error(), "by hand") {
-		t.Errorf("Execute = %v, want a CompensationError for ruleBig that says to undo it by hand", err)
-	}
-}
-
 // careless commits whatever comes.
 type careless struct{ pool *pgxpool.Pool }
 

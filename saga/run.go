@@ -30,6 +30,9 @@ type run struct {
 	events      []mesh.Event
 	loggedSteps int          // number of steps written to the log
 	lastCall    *callOutcome // outcome of the latest call, not yet logged
+	remembered  memoryLog    // the logged steps, in case the database loses them
+	recordings  int          // how often it was found to have lost some
+	aborted     bool         // the rollback has begun
 
 	checkedRequirements, checkedEvents int // requirements and events that preflight has validated
 
@@ -258,6 +261,8 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 	if err != nil { // the action is not called, even if the write did reach the log
 		return nil, next, err
 	}
+	r.remembered.recordOutcome(r.lastCall)
+	r.remembered.steps = append(r.remembered.steps, next)
 	r.loggedSteps = next.Seq
 	r.lastCall = nil
 	fault("appended")

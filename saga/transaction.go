@@ -50,7 +50,7 @@ func (r *run) commit(ctx context.Context) error {
 	case tries > 1:
 		err = errors.Join(ErrRetried, failure)
 	case err == nil && !r.inDoubt:
-		return errors.Join(errors.New("saga: the Transactor reports success of a transaction that failed"), failure)
+		return errors.Join(errFalseSuccess, failure)
 	case tries == 0 && ctx.Err() != nil && !errors.Is(err, ctx.Err()):
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"jetmesh/internal/text/errortext"
 )
@@ -22,6 +23,9 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	defer cancel()
 	log := r.logger
 	decided, err := r.settle(ctx, cause)
+	if err != nil {
+		defer r.remember(cause, time.Now().Add(rememberFor))
+	}
 	switch {
 	case err != nil && r.inDoubt:
 		log.Warn().Err(err).Str("cause", errortext.Of(cause)).Msg("it is not known whether a saga committed; the relay finishes it")
@@ -34,15 +38,15 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		return fmt.Errorf("saga %s has committed, but its events may be missing: Save or the Transactor committed a transaction that failed: %w", r.header.ID, cause)
 	case decided.Outcome == OutcomeCommitted:
 		return nil
-	case decided.Outcome == "" && r.loggedSteps > 0 && r.inDoubt:
+	case decided.Outcome == OutcomeDead && r.recordings > 0:
 		return fmt.Errorf("saga %s: %w: %w: %w", r.header.ID, ErrOutcomeUnknown, errLogLost, cause)
-	case decided.Outcome == "" && r.loggedSteps > 0:
-		return &CompensationError{Saga: r.header.ID, Cause: cause, Failed: []error{errLogLost}}
 	case decided.Outcome == OutcomeCompensated, decided.Outcome == "":
 		return cause
 	case !decided.Ours:
 		return r.compensationError(cause, ErrFenced)
 	}
+	r.aborted = true
+	cause = r.explain(cause)
 	fault("settled")
 	ref := sagaRef{ID: r.header.ID, Epoch: decided.Epoch}
 	failed, err := (&compensator{
@@ -56,10 +60,15 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		ctx, cancel := finalWriteContext(ctx)
 		defer cancel()
 		fault("close")
-		if err := r.log.Close(ctx, ref, len(failed) == 0); err != nil && !errors.Is(err, ErrFenced) {
-			log.Warn().Err(err).Msg("cannot record the end of a saga's rollback; the relay finishes the saga")
+		closeErr := r.log.Close(ctx, ref, len(failed) == 0)
+		if closeErr != nil && !errors.Is(closeErr, ErrFenced) {
+			log.Warn().Err(closeErr).Msg("cannot record the end of a saga's rollback; the relay finishes the saga")
 		}
+		err = closeErr
 		fault("closed")
+	}
+	if err != nil && r.recordings < maxRecordings && r.recordOrRemember(cause, time.Now().Add(rememberFor)) {
+		return r.undo(ctx, cause) // the loss came during the rollback
 	}
 	if len(failed) > 0 {
 		return r.compensationError(cause, failed...)
@@ -76,8 +85,15 @@ func (r *run) compensationError(cause error, failed ...error) error {
 func (r *run) settle(ctx context.Context, cause error) (decided settlement, err error) {
 	fault("settle")
 	err = r.retryQuery(ctx, func(ctx context.Context) (err error) {
-		if err = r.storeFailure(ctx, cause); err == nil {
-			decided, err = r.log.Settle(ctx, r.header, r.lastCall, storedText(cause))
+		if _, err := r.recordAgain(ctx, cause); err != nil {
+			return err
+		}
+		if err := r.storeFailure(ctx, cause); err != nil {
+			return err
+		}
+		decided, err = r.log.Settle(ctx, r.header, r.lastCall, storedText(r.explain(cause)))
+		if err == nil && decided.Outcome == "" && r.loggedSteps > 0 {
+			return errLogLost // just now, so the next try records it
 		}
 		return err
 	})

@@ -394,6 +394,9 @@
     - "old sagas could not be purged"
   note: "Postgres is unreachable, or the schema is not migrated."
 - lines:
+    - "the database had lost a saga's steps; they are recorded again"
+  note: "A failover or a restore has lost commits. The saga is undone, or is dead if it may have committed. See [Postgres fails over](docs/operating/runbook.md#postgres-fails-over)."
+- lines:
     - "a flow has stalled"
   note: "The flow tries again, by default for 23 hours, and is then dead. See [Stuck flows](docs/operating/runbook.md#stuck-flows)."
 - lines:
