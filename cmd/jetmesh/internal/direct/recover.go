@@ -34,6 +34,8 @@ type recoverCall struct {
 	plan     recovery.Report // as it was before the repair
 	report   recovery.Report
 	result   recoverResult
+
+	lostSagas string // a warning, or ""
 }
 
 // A recoverResult is what -o json prints.
@@ -174,6 +176,9 @@ func (c *recoverCall) inspect(ctx context.Context) (err error) {
 
 func (c *recoverCall) inspectDatabase(ctx context.Context) (err error) {
 	if c.report, err = recovery.Inspect(ctx, c.op, c.opts); err != nil {
+		return err
+	}
+	if err := c.warnOfLostSagas(ctx); err != nil {
 		return err
 	}
 	c.plan = c.report
@@ -348,6 +353,7 @@ func (c *recoverCall) finish() error {
 			return err
 		}
 	} else {
+		c.printLostSagas(c.cmd.OutOrStdout())
 		c.printResult(c.cmd.OutOrStdout())
 	}
 	switch {
