@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
@@ -31,8 +32,10 @@ import (
 	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
@@ -47,11 +50,17 @@ type Admin struct {
 	oidc      *oidclogin.Login // nil without a provider
 	peers     *peers.Peers
 	snapshots *snapshot.Cache
+	keeper    sibling.CommandKeeper
 	loops     []func(context.Context) error // the background loops that Run starts
 
 	deps    *handler.Deps // the dependencies that all handlers share
 	started sync.Once
 }
+
+// commandKeepers is implemented in saga/command/keeper.go.
+var commandKeepers = sibling.Command.(interface {
+	NewKeeper(*command.View, *pgxpool.Pool, outbox.Schema) sibling.CommandKeeper
+})
 
 // New creates an Admin. It starts no goroutines. The caller remains responsible for closing the pool and the
 // connection.
@@ -77,6 +86,7 @@ func New(cfg Config) (*Admin, error) {
 		return nil, err
 	}
 	a := &Admin{Service: newService(cfg, notifier, copies), cfg: cfg, log: cfg.Logger}
+	a.keeper = commandKeepers.NewKeeper(a.Service.CommandView, cfg.DB, cfg.Schema)
 	a.peers = peers.New(peers.Config{
 		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
 		Timeout: cfg.OutboxTimeout,
@@ -108,7 +118,7 @@ func New(cfg Config) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.loops = append(a.loops, a.deps.Jobs.TrackFailures(a.deps.Failures, a.deps.CommandView))
+	a.loops = append(a.loops, a.deps.Jobs.TrackFailures(a.deps.Failures, a.deps.CommandView), a.keeper.Run, a.deps.Audit.Copy.Run)
 	if cfg.Gatherer == nil {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // the empty mesh collector exports the program's version
@@ -145,6 +155,7 @@ func (a *Admin) currentDeps() *handler.Deps {
 	d, cfg := a.Service.deps(), &a.cfg
 	d.Bucket = bucket.New(cfg.Mesh)
 	d.Peers = a.peers
+	d.CommandKeeper = a.keeper
 	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 		LogoutURL: cfg.LogoutURL,

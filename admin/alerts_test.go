@@ -81,7 +81,7 @@ func (p *pagedMesh) Do(r *http.Request) (*http.Response, error) {
 }
 
 func (p *pagedMesh) serve(pool *pgxpool.Pool) (stop func()) {
-	a, err := admin.New(admin.Config{DB: pool, Mesh: p.NewMesh(), Logger: p.Log, Anonymous: true, Notify: notify.Config{HTTP: p}})
+	a, err := admin.New(admin.Config{DB: pool, Mesh: p.NewMesh(), BackupKey: meshtest.BackupKey, Logger: p.Log, Anonymous: true, Notify: notify.Config{HTTP: p}})
 	p.check(nil, err)
 	p.metrics = a.Collector()
 	return p.Run("admin", a.Run)

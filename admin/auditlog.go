@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 // Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
@@ -24,6 +26,11 @@ func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewLog(m)} }
 type private struct{}
 
 func init() { sibling.Admin = private{} }
+
+// CopyAudit brings the audit log's copy in a database up to date.
+func (private) CopyAudit(ctx context.Context, m *mesh.Mesh, db *pgxpool.Pool, schema outbox.Schema) error {
+	return audit.NewCopy(m, db, schema, *m.Logger()).Sync(ctx)
+}
 
 // Record writes an audit entry, runs the action, and writes a second entry with its outcome. If the first entry cannot
 // be stored, the action does not run.

@@ -92,7 +92,7 @@ type Config struct {
 	CommandRetention time.Duration
 
 	// BackupKey encrypts the secrets of rules and webhook endpoints in their Postgres copy: 32 random bytes in base64.
-	// Without a key, secrets are not copied.
+	// Without a key, the API refuses new secrets, and so any new endpoint.
 	BackupKey string
 
 	Gatherer prometheus.Gatherer // source of GET /metrics; default: this API's metrics and the program's version

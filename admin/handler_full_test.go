@@ -46,6 +46,7 @@ func newAdmin(t *testing.T, env *meshtest.Env, cfg admin.Config) *admin.Admin {
 	}
 	cfg.DB = env.Pool
 	cfg.Mesh = m
+	cfg.BackupKey = meshtest.BackupKey
 	a, err := admin.New(cfg)
 	if err != nil {
 		t.Fatal(err)

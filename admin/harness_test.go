@@ -48,7 +48,7 @@ func serve(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *serv
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := admin.Config{DB: env.Pool, Mesh: m, Logger: env.Log, RequestTimeout: 25 * time.Second} // on a busy machine
+	cfg := admin.Config{DB: env.Pool, Mesh: m, BackupKey: meshtest.BackupKey, Logger: env.Log, RequestTimeout: 25 * time.Second} // on a busy machine
 	cfg.Webhooks.Resolver = meshtest.NoNames{}
 	cfg.Webhooks.AllowedHosts = []string{"127.0.0.1"}
 	for _, c := range change {

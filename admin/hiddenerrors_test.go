@@ -64,7 +64,7 @@ func TestTenantDoesNotSeeAnOperatorsNameOrReasonWithoutNATS(t *testing.T) {
 	path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, tenant, "POST", "/webhook-endpoints", publicEndpoint, 201).Id
 	as[client.WebhookEndpoint](s, operator, "POST", path+"/disable", `{"reason":"suspected fraud"}`, 200)
 	meshtest.Await(t, "the copies", func() bool {
-		return s.sql(`select from mesh.admin_backup where key like 'endpoint.%' or document::text like '%fraud%'`) == 2
+		return s.sql(`select from mesh.admin_backup where key like 'endpoint.%' or bucket not like 'MESH_AUDIT%' and document::text like '%fraud%'`) == 2
 	})
 	child.Kill()
 	var r reply

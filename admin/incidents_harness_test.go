@@ -41,7 +41,7 @@ func incident(t *testing.T, test func(t *testing.T, o *onCall)) {
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		server := faketime.NATS(t, natsd.Config{})
 		env := meshtest.On(t, faketime.Pool(t), server.Conn(nats.InProcessServer(&door{server: server})))
-		a, err := admin.New(admin.Config{DB: env.Pool, Mesh: env.NewMesh(), Logger: env.Log, Hosts: []string{"example.com"},
+		a, err := admin.New(admin.Config{DB: env.Pool, Mesh: env.NewMesh(), BackupKey: meshtest.BackupKey, Logger: env.Log, Hosts: []string{"example.com"},
 			Login: func(*http.Request) (*admin.User, error) {
 				return &admin.User{Name: "ann", Permissions: []string{"*"}}, nil
 			}})

@@ -42,7 +42,7 @@ func (s *server) restarted() *server {
 		s.t.Fatal(err)
 	}
 	next := *s
-	if next.admin, err = admin.New(admin.Config{DB: s.env.Pool, Mesh: m, Logger: s.env.Log}); err != nil {
+	if next.admin, err = admin.New(admin.Config{DB: s.env.Pool, Mesh: m, BackupKey: meshtest.BackupKey, Logger: s.env.Log}); err != nil {
 		s.t.Fatal(err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

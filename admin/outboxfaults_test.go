@@ -37,7 +37,7 @@ func runAdmin(t *testing.T, env *meshtest.Env, db *pgxpool.Pool, name string) *a
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := admin.New(admin.Config{DB: db, Mesh: m, Logger: env.Log, OutboxName: name})
+	a, err := admin.New(admin.Config{DB: db, Mesh: m, BackupKey: meshtest.BackupKey, Logger: env.Log, OutboxName: name})
 	if err != nil {
 		t.Fatal(err)
 	}

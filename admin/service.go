@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
@@ -50,6 +51,7 @@ func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *S
 		Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,
 	}
 	s.Tokens.Backup = copies
+	s.Audit.log.Copy = audit.NewCopy(cfg.Mesh, cfg.DB, cfg.Schema, cfg.Logger)
 	s.Jobs = &Jobs{jobs.NewRunner(cfg.Mesh, s.Operator, s.Commands, s.Tokens.store, cfg.Logger)}
 	return s
 }

@@ -38,6 +38,7 @@ type Backup struct {
 	dbFailing    atomic.Bool         // the last sync failed in Postgres, so Save skips its write
 	lost         atomic.Pointer[int] // the lost documents at the last sync; nil before the first
 	rekeyWarning sync.Once           // warns once about copies encrypted with another key
+	noKeyWarning sync.Once           // warns once about secrets that have no copy
 
 	syncingPauses slowlock.Mutex
 	syncedPauses  atomic.Pointer[string] // the digest of the pauses at the last sync; nil unless that succeeded
@@ -54,6 +55,9 @@ func New(cfg Config) (*Backup, error) {
 	}
 	return &Backup{cfg: cfg, key: k}, nil
 }
+
+// LacksKey reports whether the Backup copies documents without their secrets.
+func (b *Backup) LacksKey() bool { return b != nil && b.key == nil }
 
 const (
 	saveTimeout     = 2 * time.Second
@@ -192,6 +196,9 @@ func (b *Backup) syncAll(ctx context.Context) (lost int, err error) {
 		errs = append(errs, err)
 	}
 	err = errors.Join(errs...)
+	if err == nil {
+		err = b.dropOwnKey(ctx)
+	}
 	bad := errors.Is(err, errDatabase)
 	if ctx.Err() != nil {
 		return lost, err

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -19,6 +20,7 @@ type difference struct {
 	lastRevision uint64              // the stream's last sequence
 	rolledBack   bool                // a copy has a later revision than the stream
 	rekeyed      bool                // a copy was encrypted with another key
+	unsealed     bool                // a copy lacks its secrets
 	stale        []string            // keys whose copy is missing or out of date
 	deleted      []deletion          // keys that were deleted in NATS, but have a copy or no tombstone
 	lost         []string            // keys that vanished from NATS without being deleted, and the outdated ones
@@ -83,6 +85,7 @@ func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
 			d.outdated[key] = outdated{revision: m.Seq, deleted: true}
 			return true
 		}
+		d.unsealed = d.unsealed || c != nil && c.sealedBy != nil && *c.sealedBy == ""
 		otherKey := c != nil && c.sealedBy != nil && b.key != nil && *c.sealedBy != b.key.fingerprint
 		d.rekeyed = d.rekeyed || otherKey && *c.sealedBy != ""
 		if c == nil || c.streamID != d.streamID || c.revision != m.Seq || otherKey {
@@ -117,6 +120,11 @@ func (b *Backup) syncKind(ctx context.Context, k *Kind) (lost int, err error) {
 	if d.rekeyed {
 		b.rekeyWarning.Do(func() {
 			b.cfg.Logger.Warn().Msg("replaced secrets in Postgres that were encrypted with another backup key: give all admin servers the same key")
+		})
+	}
+	if d.unsealed && b.key == nil {
+		b.noKeyWarning.Do(func() {
+			advice.NoBackupKey.Warn(&b.cfg.Logger).Msg("secrets of webhook endpoints and rules are not copied to Postgres: there is no backup key")
 		})
 	}
 	if d.rolledBack {

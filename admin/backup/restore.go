@@ -162,7 +162,11 @@ func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, diff *differ
 	}
 	d.Partial = r.sealed == nil
 	if !d.Partial {
-		d.data, d.Err = b.key.open(r)
+		key, err := b.keyFor(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		d.data, d.Err = key.open(r)
 	}
 	if d.Err != nil && partial {
 		d.data = r.document

@@ -53,7 +53,7 @@ type Config struct {
 	Mesh        mesh.Config
 	RelayConfig outbox.RelayConfig
 	// Admin holds further settings of the console, such as Hosts and BackupKey. The server sets DB, Schema and Mesh,
-	// and refuses Anonymous and Login.
+	// and refuses Anonymous and Login. Without a BackupKey it uses a key in DB, so a dump reveals the secrets of rules and endpoints.
 	Admin admin.Config
 
 	// Logger receives the log. Left unset, the log goes to slog.Default(), from the level info on.

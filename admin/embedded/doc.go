@@ -13,7 +13,7 @@
 //	   ▲                                         │
 //	   └──────────── stop NATS at once ◀─────────┘ no renewal for 10 s
 //
-// The folder keeps failure records, dead letters and the audit log, so give each new instance the same folder. With
+// The folder keeps failure records and dead letters, so give each new instance the same folder. With
 // another folder an instance logs a warning and starts with an empty store; unsettled events are sent again. A
 // store of another database is set aside.
 //

@@ -12,10 +12,9 @@ import (
 const lossFile = "lost"
 
 const (
-	lossText = "taps have missed the events that waited for them, the settings of `jetmesh subs set` and pauses without a copy in Postgres have ended, " +
-		"and rules and endpoints with secrets are disabled unless Admin.BackupKey was set"
+	lossText  = "taps have missed the events that waited for them, and the settings of `jetmesh subs set` and pauses without a copy in Postgres have ended"
 	lossSteps = "repeat `jetmesh subs set`, check your pauses in `jetmesh subs ls`, run `jetmesh subs resend` for each tap, " +
-		"and complete what `jetmesh rules ls` and `jetmesh webhooks ls` show as disabled"
+		"and complete any rule or endpoint that `jetmesh rules ls` or `jetmesh webhooks ls` shows as disabled"
 )
 
 // watchLoss reports a lost store for as long as the folder has the file lossFile.

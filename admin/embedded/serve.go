@@ -8,11 +8,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )
@@ -113,6 +116,12 @@ func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restor
 	if cfg.Gatherer == nil {
 		cfg.Gatherer = s.monitor.Registry
 	}
+	var err error
+	if cfg.BackupKey == "" {
+		if cfg.BackupKey, err = s.ownBackupKey(ctx); err != nil {
+			return nil, err
+		}
+	}
 	a, err := admin.New(cfg)
 	if err != nil {
 		return nil, err
@@ -146,6 +155,22 @@ func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restor
 	}
 	s.cfg.Logger.Info().Str("file", dir.file("token")).Msg("created the first token for the console")
 	return a, nil
+}
+
+// ownBackupKey returns the key that is stored in Postgres. In the folder it would be lost together with the store.
+func (s *Server) ownBackupKey(ctx context.Context) (string, error) {
+	for range retry.NowAndEvery(ctx, time.Second) {
+		key, err := backup.OwnKey(ctx, readcommitted.DB{Pool: s.cfg.DB}, s.cfg.Schema)
+		switch {
+		case err == nil:
+			return key, nil
+		case needsOperator(err):
+			return "", fmt.Errorf("embedded: make a backup key: %w", err)
+		case ctx.Err() == nil:
+			s.waitForPostgres(err)
+		}
+	}
+	return "", ctx.Err()
 }
 
 // writeEnv writes the variables that the command line needs, for a shell to source.

@@ -48,7 +48,7 @@ func testExampleShop(t *testing.T, interpreter, script string) {
 	adminAddress, port := "127.0.0.1:"+strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
 	o := clitest.Operator{T: t, Path: clitest.Program(t), Env: []string{"JETMESH_ADMIN_URL=http://" + adminAddress, "JETMESH_NATS_URL=" + roles.URL(mesh.RoleAdmin)}}
 	o.Env = append(o.Env, "JETMESH_TOKEN="+strings.TrimSpace(o.Expect(exitOK, "", "", "token", "create", "--name", "test", "--permission", "*")))
-	clitest.StartServe(t, database, roles.URL(mesh.RoleRelay), "--roles", "relay,webhook,admin", "--admin-listen", adminAddress,
+	clitest.StartServe(t, database, roles.URL(mesh.RoleRelay), "--roles", "relay,webhook,admin", "--admin-listen", adminAddress, "--backup-key", meshtest.BackupKey,
 		"--admin-nats-url", roles.URL(mesh.RoleAdmin), "--webhook-nats-url", roles.URL(mesh.RoleWebhook), "--webhook-ssrf-allowed-hosts", "127.0.0.1")
 	meshtest.Await(t, "the admin API", func() bool { code, _, _ := o.Run("", "webhooks", "ls"); return code == exitOK })
 	url := "http://127.0.0.1:" + port

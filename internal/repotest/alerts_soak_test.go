@@ -169,7 +169,7 @@ func newTown(t *testing.T) *town {
 	w.shop = w.env.Shop()
 	w.services = newProgram(t, w.shop.Collector(), handlers.Collector(), commands.Collector(), hooks)
 
-	a, err := admin.New(admin.Config{DB: w.env.Pool, Mesh: w.m, Anonymous: true, Logger: w.env.Log,
+	a, err := admin.New(admin.Config{DB: w.env.Pool, Mesh: w.m, BackupKey: meshtest.BackupKey, Anonymous: true, Logger: w.env.Log,
 		Notify: notify.Config{HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, Attempts: 1}})
 	w.must(err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

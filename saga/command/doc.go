@@ -58,6 +58,6 @@
 //
 // If JetStream's store is lost, the documents are lost with it. A command written by [Write] is then recreated from
 // its outbox row, and starts over as pending. The row is kept until the bridge or a sweep reports that the command has
-// settled. A skipped command can be replayed, so its row is kept until the command expires. Commands from
-// [Commands.Enqueue] have no row, and are not recreated.
+// settled. A skipped command can be replayed, so its row is kept until the command expires. An admin server gives
+// the other commands such a row: its own at once, and those of [Commands.Enqueue] if they are unfinished after a minute.
 package command

@@ -162,7 +162,7 @@ func (e *execution) extend(ctx context.Context) {
 }
 
 // refresh rereads the command after a write conflict, and reports whether the claim still holds. If it does, the
-// conflict came from a lease renewal whose reply was lost, or from a bridge that added an outbox.
+// conflict came from a lease renewal whose reply was lost, or from a bridge or keeper that added an outbox.
 func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 	cmd, revision, err := e.runner.executor.store.get(ctx, e.cmd.ID)
 	if errors.Is(err, ErrNotFound) {
@@ -238,7 +238,16 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *invo
 func (e *execution) release(handling context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handling), writeTimeout)
 	defer cancel()
-	_, err := e.runner.executor.store.put(ctx, e.cmd.released(now(e.runner.executor.m)), e.revision)
+	put := func() error {
+		_, err := e.runner.executor.store.put(ctx, e.cmd.released(now(e.runner.executor.m)), e.revision)
+		return err
+	}
+	err := put()
+	if errors.Is(err, ErrConflict) {
+		if held, _ := e.refresh(ctx); held { // after an error, the lease expires
+			err = put()
+		}
+	}
 	if err != nil && !errors.Is(err, ErrConflict) {
 		e.log.Warn().Err(err).Msg("cannot release the command; it runs again when its lease expires")
 	}

@@ -64,7 +64,8 @@ type trimmedTimes struct{ created, settled, expires int64 }
 
 type entry struct {
 	Command
-	revision uint64
+	revision  uint64
+	hasOutbox bool
 }
 
 func compareByCreation(a, b *entry) int {
@@ -93,7 +94,7 @@ func (v *View) Run(ctx context.Context) error {
 
 func (v *View) apply(msg *streamread.Message) {
 	id := v.store.bucket().Key(msg.Subject)
-	c := &entry{revision: msg.Seq}
+	c := &entry{revision: msg.Seq, hasOutbox: msg.Header.Get(hdrOutboxes) != ""}
 	doc := listDocument{Command: &c.Command}
 	stored := !msg.Deleted() && json.Unmarshal(msg.Data, &doc) == nil && c.ID == id
 	doc.Was.restore(&c.Command)

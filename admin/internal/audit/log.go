@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -25,8 +26,9 @@ import (
 // Log is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
 // second entry records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
 type Log struct {
-	m   *mesh.Mesh
-	Now func() time.Time
+	m    *mesh.Mesh
+	Now  func() time.Time
+	Copy *Copy // may be nil
 }
 
 // NewLog returns the audit log of a mesh.
@@ -73,6 +75,9 @@ func (a *Log) publish(ctx context.Context, e client.AuditEntry, opts ...jetstrea
 	if _, err := a.m.JetStream().PublishMsg(ctx, msg, append(opts, jetstream.WithRetryAttempts(0))...); err != nil {
 		return fmt.Errorf("admin: write audit entry: %w", err)
 	}
+	if e.Outcome != OutcomeBegun { // the action does not wait for Postgres
+		a.Copy.add(ctx, &e, data)
+	}
 	return nil
 }
 
@@ -93,27 +98,40 @@ const (
 // List returns a page of entries, newest first. limit is 1 to 200. If MaxScan entries hold too few matches, the page is
 // short or empty although there is a next cursor.
 func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (page []client.AuditEntry, next string, err error) {
-	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
-	if err != nil {
-		return nil, "", fmt.Errorf("admin: open the audit log: %w", err)
-	}
-	state := s.CachedInfo().State
-	before := state.LastSeq + 1
+	c := pageCursor{Version: 1, Before: math.MaxUint64, Lost: lastKey, Filter: f.hash()}
 	if cursor != "" {
-		if before, err = f.parseCursor(cursor); err != nil {
+		if c, err = f.parseCursor(cursor); err != nil {
 			return nil, "", err
 		}
-		before = min(before, state.LastSeq+1)
-	}
-	if state.FirstSeq, before, err = a.periodRange(ctx, f, state, before); err != nil {
-		return nil, "", err
 	}
 	ended := map[string]bool{} // request ids of the actions whose outcome entry was seen
+	page, before, err := a.listStream(ctx, f, limit, c.Before, ended)
+	if err != nil {
+		return nil, "", err
+	}
+	page = merge(page, before, a.listLost(ctx, f, limit, c.Lost, ended), limit, &c)
+	if c.Before > 1 || c.Lost != firstKey {
+		data, _ := json.Marshal(c)
+		next = base64.RawURLEncoding.EncodeToString(data)
+	}
+	return page, next, nil
+}
+
+// listStream returns a page of the stream's entries, and the sequence before which the list continues, or 1 at its end.
+func (a *Log) listStream(ctx context.Context, f Filter, limit int, before uint64, ended map[string]bool) (page []client.AuditEntry, next uint64, err error) {
+	s, err := a.m.JetStream().Stream(ctx, a.m.Names.AuditStream())
+	if err != nil {
+		return nil, 0, fmt.Errorf("admin: open the audit log: %w", err)
+	}
+	state := s.CachedInfo().State
+	if state.FirstSeq, before, err = a.periodRange(ctx, f, state, min(before, state.LastSeq+1)); err != nil {
+		return nil, 0, err
+	}
 	if before <= state.LastSeq {
 		if err := a.Read(ctx, before, min(before+outcomeLookahead, state.LastSeq+1), func(e client.AuditEntry) {
 			ended[e.RequestId] = ended[e.RequestId] || e.Outcome != OutcomeBegun
 		}); err != nil {
-			return nil, "", err
+			return nil, 0, err
 		}
 	}
 	scanned := uint64(0)
@@ -121,13 +139,13 @@ func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (pag
 		from := max(state.FirstSeq, before-min(window, before))
 		var found []client.AuditEntry
 		if err := a.Read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
-			return nil, "", err
+			return nil, 0, err
 		}
 		slices.Reverse(found)
 		for _, e := range found {
 			if e, ok := a.listed(e, ended); ok && f.matches(e) {
 				if len(page) == limit {
-					return page, f.cursor(uint64(page[limit-1].Seq)), nil
+					return page, uint64(page[limit-1].Seq), nil
 				}
 				page = append(page, e)
 			}
@@ -136,9 +154,9 @@ func (a *Log) List(ctx context.Context, f Filter, limit int, cursor string) (pag
 		before = from
 	}
 	if before > state.FirstSeq {
-		next = f.cursor(before)
+		return page, before, nil
 	}
-	return page, next, nil
+	return page, 1, nil
 }
 
 // Since returns the matching entries since a time, newest first. Each entry's At is the time when its action began.
@@ -151,8 +169,17 @@ func (a *Log) Since(ctx context.Context, since time.Time, matches func(*client.A
 	state := s.CachedInfo().State
 	ended, places := map[string]bool{}, map[string]int{} // by request id: whether an action has ended, and its index in the list
 	since = since.Add(-unfinishedAfter)                  // allows for clock skew between servers
+	add := func(e client.AuditEntry) {
+		if at, known := places[e.RequestId]; known && e.Outcome == OutcomeBegun {
+			list[at].At = e.At
+		}
+		if e, ok := a.listed(e, ended); ok && matches(&e) {
+			places[e.RequestId] = len(list)
+			list = append(list, e)
+		}
+	}
 	before, scanned := state.LastSeq+1, uint64(0)
-	for window := uint64(firstBatch); before > state.FirstSeq && scanned < MaxScan; window = min(4*window, MaxBatch) {
+	for window := uint64(firstBatch); !whole && before > state.FirstSeq && scanned < MaxScan; window = min(4*window, MaxBatch) {
 		from := max(state.FirstSeq, before-min(window, before))
 		var found []client.AuditEntry
 		if err := a.Read(ctx, from, before, func(e client.AuditEntry) { found = append(found, e) }); err != nil {
@@ -160,20 +187,23 @@ func (a *Log) Since(ctx context.Context, since time.Time, matches func(*client.A
 		}
 		for _, e := range slices.Backward(found) {
 			if e.At.Before(since) && !e.Late {
-				return list, true, nil
+				whole = true
+				break
 			}
-			if at, known := places[e.RequestId]; known && e.Outcome == OutcomeBegun {
-				list[at].At = e.At
-			}
-			if e, ok := a.listed(e, ended); ok && matches(&e) {
-				places[e.RequestId] = len(list)
-				list = append(list, e)
-			}
+			add(e)
 		}
 		scanned += before - from
 		before = from
 	}
-	return list, before <= state.FirstSeq, nil
+	inStream := len(list)
+	rest := a.eachLost(ctx, lastKey, since, func(_ string, e client.AuditEntry) bool {
+		add(e)
+		return true
+	})
+	if len(list) > inStream {
+		slices.SortStableFunc(list, func(a, b client.AuditEntry) int { return b.At.Compare(a.At) })
+	}
+	return list, (whole || before <= state.FirstSeq) && rest == firstKey, nil
 }
 
 // listed picks the entry that a list shows for an action: its outcome, or its start if it never ended. It reports false
@@ -201,8 +231,7 @@ func (f Filter) matches(e client.AuditEntry) bool {
 func (a *Log) Read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
-	err := entries.ReadLog(ctx, from, before, func(msg *streamread.Message) {
+	err := source(a.m).ReadLog(ctx, from, before, func(msg *streamread.Message) {
 		var e client.AuditEntry
 		if json.Unmarshal(msg.Data, &e) == nil {
 			e.Seq = int64(msg.Seq)
@@ -216,9 +245,14 @@ func (a *Log) Read(ctx context.Context, from, before uint64, fn func(client.Audi
 	return nil
 }
 
+func source(m *mesh.Mesh) streamread.Source {
+	return streamread.Source{JS: m.JetStream(), Stream: m.Names.AuditStream(), Subject: m.Names.AuditSubject("*", "*")}
+}
+
 type pageCursor struct {
 	Version int    `json:"v"`
 	Before  uint64 `json:"s"`
+	Lost    string `json:"l"` // the key before which the lost entries continue
 	Filter  []byte `json:"f"`
 }
 
@@ -229,24 +263,19 @@ func (f Filter) hash() []byte {
 	return sum[:8]
 }
 
-func (f Filter) cursor(before uint64) string {
-	data, _ := json.Marshal(pageCursor{1, before, f.hash()})
-	return base64.RawURLEncoding.EncodeToString(data)
-}
-
-func (f Filter) parseCursor(text string) (uint64, error) {
-	var c pageCursor
+func (f Filter) parseCursor(text string) (pageCursor, error) {
+	c := pageCursor{Lost: lastKey}
 	data, err := base64.RawURLEncoding.DecodeString(text)
 	if err == nil {
 		err = json.Unmarshal(data, &c)
 	}
 	switch {
-	case err != nil || c.Version != 1 || c.Before < 1:
-		return 0, problem.ErrCursor
+	case err != nil || c.Version != 1 || c.Before < 1 || c.Lost == "" || strings.Trim(c.Lost, "0123456789abcdef") != "":
+		return c, problem.ErrCursor
 	case !slices.Equal(c.Filter, f.hash()):
-		return 0, fmt.Errorf("%w, with this filter", problem.ErrCursor)
+		return c, fmt.Errorf("%w, with this filter", problem.ErrCursor)
 	}
-	return c.Before, nil
+	return c, nil
 }
 
 // ErrUnavailable means that an action was refused because its audit entry could not be stored.

@@ -39,7 +39,8 @@ func (a *Log) periodRange(ctx context.Context, f Filter, state jetstream.StreamS
 
 // bisect narrows a range of sequences to at most firstBatch, around the first entry that was stored at or after a time.
 func (a *Log) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
-	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
+	entries := source(a.m)
+	entries.HeadersOnly = true
 	for low+firstBatch < high {
 		middle := low + (high-low)/2
 		var stored time.Time // stays zero if the entry has just expired

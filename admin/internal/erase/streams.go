@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
@@ -158,6 +159,11 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 		}
 		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
+		}
+		for source := range strings.FieldsSeq(c.Headers[sibling.CommandOutboxes]) { // their rows have the payload too
+			if x.spares(source) {
+				x.otherOutboxes[source] = true
+			}
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }
 	})

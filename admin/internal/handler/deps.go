@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -22,21 +23,22 @@ import (
 
 // Deps holds the dependencies that all handlers share.
 type Deps struct {
-	DB          *pgxpool.Pool
-	Schema      outbox.Schema
-	Outbox      *bucket.OwnOutbox
-	Mesh        *mesh.Mesh
-	Operator    outbox.Operator
-	Sagas       saga.Operator
-	Failures    *mesh.View
-	Commands    command.Commands
-	CommandView *command.View
-	Jobs        *jobs.Runner
-	Notifier    *notify.Notifier
-	Audit       *audit.Log
-	Tokens      *access.Tokens
-	Backup      *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
-	Now         func() time.Time
+	DB            *pgxpool.Pool
+	Schema        outbox.Schema
+	Outbox        *bucket.OwnOutbox
+	Mesh          *mesh.Mesh
+	Operator      outbox.Operator
+	Sagas         saga.Operator
+	Failures      *mesh.View
+	Commands      command.Commands
+	CommandView   *command.View
+	CommandKeeper sibling.CommandKeeper // may be nil
+	Jobs          *jobs.Runner
+	Notifier      *notify.Notifier
+	Audit         *audit.Log
+	Tokens        *access.Tokens
+	Backup        *backup.Backup // copies tokens, rules and webhook endpoints to Postgres; may be nil
+	Now           func() time.Time
 
 	Endpoints      endpoints.Registry
 	EndpointStates webhook.States

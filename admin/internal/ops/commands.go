@@ -83,6 +83,13 @@ func (s *Handlers) EnqueueCommand(ctx context.Context, r handler.In[client.Enque
 	if err != nil {
 		return handler.Out{}, err
 	}
+	if s.CommandKeeper != nil {
+		revision, err := s.CommandKeeper.Keep(context.WithoutCancel(ctx), done.Command.ID)
+		if err != nil {
+			s.Mesh.Logger().Debug().Err(err).Msg("cannot copy a command to Postgres; retrying later")
+		}
+		done.Revision = cmp.Or(revision, done.Revision)
+	}
 	body := client.CommandEnqueued{Record: s.commandDetailOf(ctx, &done.Command), Existing: done.Existed, Differs: done.Differs}
 	if done.Existed {
 		return handler.Out{ETag: revisionETag(done.Revision), Body: body}, nil

@@ -29,12 +29,40 @@ func (s *Handlers) ListNotificationRules(ctx context.Context, _ handler.In[handl
 
 // CreateNotificationRule stores a new rule, and copies it to the backup.
 func (s *Handlers) CreateNotificationRule(ctx context.Context, r handler.In[client.CreateNotificationRuleParams, client.NotificationRuleInput]) (handler.Out, error) {
-	made, err := s.Notifier.Rules.Create(ctx, ruleFrom(r.Body), access.ActorOf(ctx).Name)
+	rule := ruleFrom(r.Body)
+	if err := s.admitSecrets(ctx, &rule); err != nil {
+		return handler.Out{}, withRuleFieldNames(err)
+	}
+	made, err := s.Notifier.Rules.Create(ctx, rule, access.ActorOf(ctx).Name)
 	if err != nil {
 		return handler.Out{}, withRuleFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, made.ID)
 	return handler.Out{Status: 201, ETag: revisionETag(made.Revision), Body: s.ruleWithWarnings(ctx, &made)}, nil
+}
+
+// admitSecrets refuses a rule's new secrets if there is no backup key. A new rule has no id.
+func (s *Handlers) admitSecrets(ctx context.Context, rule *notify.Rule) (err error) {
+	if !s.Backup.LacksKey() {
+		return nil
+	}
+	var old notify.Rule
+	if rule.ID != "" {
+		if old, err = s.Notifier.Rules.Get(ctx, rule.ID); err != nil {
+			return err
+		}
+	}
+	var given, known []string
+	for _, to := range rule.Receivers {
+		given = append(given, to.Secret)
+		if to.Kind == notify.KindWebhook {
+			given = append(given, to.Target)
+		}
+	}
+	for _, to := range old.Receivers {
+		known = append(known, to.Target, to.Secret, to.Shown().Target, to.Shown().Secret)
+	}
+	return handler.Secrets{"receivers": given}.RefuseNew(handler.Secrets{"receivers": known})
 }
 
 // GetNotificationRule returns one rule, with its secrets masked.
@@ -67,6 +95,9 @@ func (s *Handlers) UpdateNotificationRule(ctx context.Context, r handler.In[clie
 	}
 	rule := ruleFrom(r.Body)
 	rule.ID, rule.Revision = r.Id, revision
+	if err := s.admitSecrets(ctx, &rule); err != nil {
+		return handler.Out{}, withRuleFieldNames(err)
+	}
 	if rule, err = s.Notifier.Rules.Update(ctx, rule, access.ActorOf(ctx).Name); err != nil {
 		return handler.Out{}, withRuleFieldNames(err)
 	}

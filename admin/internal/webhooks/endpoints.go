@@ -265,6 +265,11 @@ func (s *Handlers) RotateWebhookSecret(ctx context.Context, r handler.In[client.
 	} else if overlap != 0 {
 		return handler.Out{}, withEndpointFieldNames(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
 	}
+	if s.Backup.LacksKey() {
+		if err := (handler.Secrets{"secret": {r.Body.Secret}}).RefuseNew(); err != nil {
+			return handler.Out{}, withEndpointFieldNames(err)
+		}
+	}
 	e, err := s.Endpoints.Rotate(ctx, r.Id, r.Body.Secret, overlap, old.Revision, access.ActorOf(ctx).Name)
 	if err != nil {
 		return handler.Out{}, withEndpointFieldNames(err)

@@ -2,10 +2,12 @@ package webhooks
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
@@ -22,7 +24,28 @@ func (s *Handlers) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint
 			return err
 		}
 	}
+	if s.Backup.LacksKey() {
+		if err := secretsOf(*e).RefuseNew(secretsOf(*old), secretsOf(old.Shown())); err != nil {
+			return err
+		}
+	}
 	return endpoints.CheckReach(ctx, e, s.WebhookClient(), t != nil)
+}
+
+// secretsOf returns what [endpoints.Endpoint.Shown] masks.
+func secretsOf(e endpoints.Endpoint) handler.Secrets {
+	c := &e.Settings
+	all := handler.Secrets{"url": {c.URL}, "headers": slices.Collect(maps.Values(c.Headers))}
+	for _, s := range c.Secrets {
+		all["secret"] = append(all["secret"], s.Value)
+	}
+	if c.TLS != nil {
+		all["tls"] = []string{c.TLS.Key}
+	}
+	if c.OAuth != nil {
+		all["oauth"] = []string{c.OAuth.TokenURL, c.OAuth.ClientSecret}
+	}
+	return all
 }
 
 // visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.

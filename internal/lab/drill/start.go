@@ -3,6 +3,7 @@
 package drill
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
@@ -47,6 +48,8 @@ func (d *drill) topologyFlags() []string {
 	return []string{"--max-bytes", fmt.Sprint(topology.MaxBytes), "--replicas", fmt.Sprint(d.cfg.Cluster)}
 }
 
+var backupKey = base64.StdEncoding.EncodeToString([]byte("the backup key of a drill's mesh"))
+
 // startServing starts the processes of jetmesh serve, and the handlers.
 func (d *drill) startServing(worker string) error {
 	var errs []error
@@ -58,7 +61,7 @@ func (d *drill) startServing(worker string) error {
 	}
 	for _, name := range admins {
 		d.adminAddresses[name] = fmt.Sprintf("127.0.0.1:%d", freeport.Take())
-		serve(name, "--roles", "admin", "--admin-listen", d.adminAddresses[name])
+		serve(name, "--roles", "admin", "--admin-listen", d.adminAddresses[name], "--backup-key", backupKey)
 	}
 	for _, name := range senders {
 		serve(name, "--roles", "webhook")

@@ -36,7 +36,7 @@ func operatedOn(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := admin.Config{DB: o.Pool, Mesh: m, Logger: o.Log}
+	cfg := admin.Config{DB: o.Pool, Mesh: m, BackupKey: meshtest.BackupKey, Logger: o.Log}
 	// The default timeouts are too short for a busy machine.
 	cfg.RequestTimeout = 25 * time.Second
 	cfg.OutboxTimeout = 20 * time.Second

@@ -32,7 +32,7 @@ import (
 )
 
 const (
-	backupKey      = "YmFja3VwIGtleSBvZiB0aGUgdGVzdHMsIDMyIGJ5dGU="
+	backupKey      = meshtest.BackupKey
 	otherBackupKey = "YmFja3VwIGtleSBvZiBub2JvZHkgaGVyZSwgMzIgYnk="
 )
 
@@ -274,10 +274,10 @@ func (r *webhookReceiver) has(id string) bool {
 	return ok
 }
 
-// Without a key everything but secrets comes back. What lacks one is disabled until it is given again.
+// From copies that were made without a key, everything but secrets comes back. What lacks one is disabled until it is given again.
 func TestRestoreWithoutABackupKey(t *testing.T) {
 	t.Parallel()
-	m := lossy(t, "")
+	m := lossy(t, backupKey)
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(receiverSecret), 0o600); err != nil {
 		t.Fatal(err)
@@ -285,6 +285,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	m.expect(exitOK, "was created", "", "webhooks create --name acme --subscriber orders --type order.* --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
 	m.expect(exitOK, "was created", "", "rules create --name on-call --source saga.dead --to chat:https://chat.example.com/s3cr3t")
 	m.loseStore()
+	must(m.Pool.Exec(t.Context(), `update mesh.admin_backup set sealed = null, sealed_by = '' where sealed is not null`))(t)
 	meshtest.On(t, m.Pool, m.NC)
 	m.expect(exitOK, "(ann)", "", "topology restore")
 	meshtest.Await(t, "the server to know its token", func() bool { return m.status(clitest.Variable(t, "JETMESH_TOKEN")) == 200 })

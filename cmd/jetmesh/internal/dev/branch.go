@@ -133,7 +133,7 @@ func (d *dev) createDatabase(ctx context.Context, name string) (string, error) {
 }
 
 // addBranchAdmins gives each branch an admin server with the settings of dev's own.
-func (d *dev) addBranchAdmins(cfg admin.Config) (err error) {
+func (d *dev) addBranchAdmins(ctx context.Context, cfg admin.Config) (err error) {
 	for _, b := range d.branches {
 		cfg.OutboxName = b.name
 		cfg.DB = b.pool
@@ -143,7 +143,7 @@ func (d *dev) addBranchAdmins(cfg admin.Config) (err error) {
 		if cfg.Mesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 			return err
 		}
-		if b.admin, err = admin.New(cfg); err != nil {
+		if b.admin, err = newAdmin(ctx, cfg); err != nil {
 			return d.Explain(err)
 		}
 	}

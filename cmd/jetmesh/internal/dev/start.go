@@ -18,10 +18,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
+	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/identity"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -201,7 +203,7 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 
 // setUpAdminAndMetrics builds the admin API and the monitor, and binds their addresses. If the default admin address is
 // taken, dev runs without the admin API.
-func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
+func (d *dev) setUpAdminAndMetrics(ctx context.Context) (err error) {
 	d.monitor = serve.NewMonitor(d.pool, d.Schema, d.log)
 	if err := d.monitor.Listen(d.metricsAddress); err != nil {
 		return err
@@ -234,11 +236,11 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 		}
 		cfg.OutboxName = cmp.Or(cfg.OutboxName, name)
 	}
-	d.admin, err = admin.New(cfg)
+	d.admin, err = newAdmin(ctx, cfg)
 	if err != nil {
 		return d.Explain(err)
 	}
-	if err := d.addBranchAdmins(cfg); err != nil {
+	if err := d.addBranchAdmins(ctx, cfg); err != nil {
 		return err
 	}
 	if d.Listen != "" && d.Listen != "none" {
@@ -262,6 +264,16 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 	d.monitor.Relay.Store(d.relay)
 	_, err = d.monitor.Watch(d.relayMesh, d.relay.Collector(), d.sagaRelay.Collector(), d.webhookSettings.Config.Metrics, d.admin.Collector())
 	return err
+}
+
+// newAdmin gives an admin server without a backup key its database's own, which `jetmesh recover` finds there.
+func newAdmin(ctx context.Context, cfg admin.Config) (_ *admin.Admin, err error) {
+	if cfg.BackupKey == "" {
+		if cfg.BackupKey, err = backup.OwnKey(ctx, readcommitted.DB{Pool: cfg.DB}, cfg.Schema); err != nil {
+			return nil, err
+		}
+	}
+	return admin.New(cfg)
 }
 
 // serveAdmin serves the admin API until ctx ends.

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin"
@@ -22,6 +24,7 @@ import (
 // auditing is implemented in admin/auditlog.go.
 var auditing = sibling.Admin.(interface {
 	Record(ctx context.Context, a *admin.Audit, e client.AuditEntry, action func() (refused bool, err error)) error
+	CopyAudit(ctx context.Context, m *mesh.Mesh, db *pgxpool.Pool, schema outbox.Schema) error
 })
 
 const reasonFlag = "reason"
@@ -39,9 +42,40 @@ func audited(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.Aud
 	e.Actor = shellActor()
 	e.Reason = cmd.Flag(reasonFlag).Value.String()
 	return auditing.Record(ctx, admin.NewAudit(m), e, func() (refused bool, err error) {
+		markAudited(cmd)
 		err = change()
 		return isRefusal(err), err
 	})
+}
+
+const auditedAnnotation = "audited"
+
+// markAudited notes that a command has written to the audit log.
+func markAudited(cmd *cobra.Command) {
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[auditedAnnotation] = "true"
+}
+
+const auditCopyTimeout = 5 * time.Second
+
+// copyAudit copies the audit log to the command's database, if the command has one and has written to the log. A failure
+// is no warning: admin servers copy the log too, and the command's user may lack their grants.
+func copyAudit(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh) {
+	if cmd.Annotations[auditedAnnotation] == "" || s.DatabaseURL == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), auditCopyTimeout)
+	defer cancel()
+	pool, err := s.Pool(ctx, 1)
+	if err == nil {
+		defer pool.Close()
+		err = auditing.CopyAudit(ctx, m, pool, outbox.Schema(s.Schema))
+	}
+	if err != nil {
+		m.Logger().Debug().Err(err).Msg("the audit log was not copied to Postgres")
+	}
 }
 
 // auditedIfPossible only warns if the audit log cannot be written. It is for the commands that repair a NATS server,

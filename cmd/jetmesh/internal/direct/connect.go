@@ -33,6 +33,7 @@ func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Cont
 	if err != nil {
 		return err
 	}
+	defer copyAudit(s, cmd, m)
 	return adviseAdminUser(do(cmd.Context(), m))
 }
 

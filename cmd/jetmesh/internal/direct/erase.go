@@ -57,6 +57,9 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				e.Mesh = m
 				e.By = shellActor()
 				report, err := e.Erase(ctx, args[0], args[1])
+				if err == nil && !e.DryRun {
+					markAudited(cmd)
+				}
 				switch {
 				case errors.Is(err, admin.ErrUnfinished) && e.SkipUnfinished, errors.Is(err, admin.ErrSeveralTenants):
 					return operate.Conflict("nothing was erased: " + err.Error())

@@ -95,6 +95,7 @@ func revokeTokens(s *settings.Settings, cmd *cobra.Command, e client.AuditEntry,
 	if err != nil {
 		return err
 	}
+	defer copyAudit(s, cmd, m)
 	return adviseAdminUser(auditedIfPossible(cmd.Context(), cmd, m, e, func() error { return withBackedUpTokens(s, cmd, m, fn) }))
 }
 

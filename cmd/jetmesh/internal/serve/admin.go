@@ -16,7 +16,6 @@ import (
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -80,9 +79,6 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 	base := r.admin.Config()
 	if err := r.login.apply(&base); err != nil {
 		return err
-	}
-	if r.admin.backupKey == "" {
-		advice.NoBackupKey.Warn(&log).Msg("secrets of webhook endpoints and rules are not copied to Postgres: there is no backup key")
 	}
 	var await func(context.Context) error
 	connect := func() (nc *nats.Conn, err error) {

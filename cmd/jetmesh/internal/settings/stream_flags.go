@@ -16,5 +16,5 @@ func RegisterTopology(flags *pflag.FlagSet, t *mesh.Topology) {
 
 // RegisterBackupKey adds --backup-key, which the admin role and `topology restore` share.
 func RegisterBackupKey(flags *pflag.FlagSet, to *string) {
-	flags.StringVar(to, "backup-key", "", "encrypts the secrets of webhook endpoints and rules in their copy in Postgres: 32 bytes in base64, from openssl rand -base64 32; set JETMESH_BACKUP_KEY rather than this (default: none, and secrets are not copied)")
+	flags.StringVar(to, "backup-key", "", "encrypts the secrets of webhook endpoints and rules in their copy in Postgres: 32 bytes in base64, from openssl rand -base64 32; set JETMESH_BACKUP_KEY rather than this (default: none, and new secrets are refused)")
 }

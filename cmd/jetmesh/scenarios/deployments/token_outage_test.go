@@ -27,7 +27,7 @@ func TestTokenIsRevokedWhileNATSIsDown(t *testing.T) {
 		t.Errorf("want exit code 0 and a warning that the change is only in the database, got exit code %d: %s", code, stderr)
 	}
 	var revoked bool
-	if err := env.Pool.QueryRow(t.Context(), `select document->>'revokedAt' is not null from mesh.admin_backup`).Scan(&revoked); err != nil || !revoked {
+	if err := env.Pool.QueryRow(t.Context(), `select document->>'revokedAt' is not null from mesh.admin_backup where key like 'token.%'`).Scan(&revoked); err != nil || !revoked {
 		t.Errorf("the copy is not revoked: %v", err)
 	}
 }
