@@ -480,6 +480,8 @@
     - "cannot send notifications of dead sagas; retrying"
     - "cannot record the console's charts; retrying"
     - "cannot copy tokens, rules and webhook endpoints to Postgres; retrying"
+    - "cannot copy the audit log to Postgres; retrying"
+    - "cannot copy commands to Postgres; retrying"
   note: "NATS or Postgres is unreachable, or denies a request."
 - lines:
     - "the outcome of an action is missing in the audit log"
@@ -496,9 +498,13 @@
 - lines:
     - "cannot record the console's charts; retrying"
     - "cannot copy tokens, rules and webhook endpoints to Postgres; retrying"
+    - "cannot copy the audit log to Postgres; retrying"
+    - "cannot copy commands to Postgres; retrying"
   note: "Check the [grants](docs/operating/security.md#grants-in-postgres)."
 - lines:
     - "cannot copy tokens, rules and webhook endpoints to Postgres; retrying"
+    - "cannot copy the audit log to Postgres; retrying"
+    - "cannot copy commands to Postgres; retrying"
   note: "Also check that the schema is migrated."
 - lines:
     - "this admin server reaches only its own outbox"
