@@ -33,8 +33,11 @@ func readStores(o *operatedMesh) stores {
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	check(err)
 	for _, table := range tables {
-		var text string
-		check(o.Pool.QueryRow(ctx, `select coalesce(string_agg(r::text, ' '), '') from `+table+` r`).Scan(&text))
+		var text, where string
+		if table == "mesh.admin_backup" { // its copies of the audit log's entries count as that log
+			where = ` where not starts_with(bucket, 'MESH_AUDIT.')`
+		}
+		check(o.Pool.QueryRow(ctx, `select coalesce(string_agg(r::text, ' '), '') from `+table+` r`+where).Scan(&text))
 		all[table] = text
 	}
 	var listed []*jetstream.StreamInfo
