@@ -40,7 +40,7 @@ func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 		}
 		if running == 1 || run.Since.Before(busy.Since) {
 			busy.EventID, busy.Since = run.EventID, run.Since.UTC()
-			busy.AwaitsNote = r.sub.database(&d.event) != nil && !d.noted.Load()
+			busy.AwaitsNote = d.awaitsNote.Load()
 		}
 	}
 	calls := running

@@ -142,11 +142,15 @@ func (w *connectionWait) AwaitRate(ctx context.Context) {
 	}
 }
 
+// BeforeNote implements [sibling.Recall].
+func (w *connectionWait) BeforeNote() { w.d.awaitsNote.Store(true) }
+
 // AfterNote implements [sibling.Recall]. Postgres ends a hung run's transaction, but the run keeps its place in the
 // pool. So one event's retries could take the whole pool.
 func (w *connectionWait) AfterNote(ctx context.Context) error {
-	w.d.noted.Store(true)
-	for w.d.lastCall == nil && w.d.r.hung.has(w.d.event.ID) {
+	w.d.awaitsNote.Store(false)
+	holdsUp := func(hung *delivery) bool { return w.d.lastCall == nil || hung.lastCall != nil } // OnExhausted passes a hung handler
+	for w.d.r.hung.has(w.d.event.ID, holdsUp) {
 		if err := retry.Sleep(ctx, connectionCheckInterval); err != nil {
 			return err
 		}

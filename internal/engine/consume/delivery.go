@@ -43,7 +43,7 @@ type delivery struct {
 	span          trace.Span      // the handler's span; nil without tracing
 
 	connection connection                     // set while a transactional handler holds a database connection
-	noted      atomic.Bool                    // a transactional handler's run has inserted its inbox note
+	awaitsNote atomic.Bool                    // a transactional handler's run is inserting its inbox note
 	committing atomic.Bool                    // a transactional handler has succeeded, and its commit has begun
 	repeat     atomic.Pointer[sibling.Repeat] // see [sibling.Recall.NoteRepeat]
 	clash      atomic.Pointer[clashError]     // set if that note is of another action

@@ -36,22 +36,21 @@ func (h *hungHandlers) remove(d *delivery) {
 	delete(h.running, d)
 }
 
-// has reports whether a handler hangs on this event.
-func (h *hungHandlers) has(eventID string) bool { return h.find(eventID, false) }
-
-// hasAlone reports whether a handler hangs on this event and no other.
-func (h *hungHandlers) hasAlone(eventID string) bool { return h.find(eventID, true) }
-
-// find leaves out a commit that hangs, which is the database's fault.
-func (h *hungHandlers) find(eventID string, alone bool) bool {
+// has reports whether a run that matches hangs on this event. A commit that hangs is the database's fault.
+func (h *hungHandlers) has(eventID string, matches func(*delivery) bool) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for d := range h.running {
-		if d.event.ID == eventID && !d.committing.Load() && (!alone || d.seat == nil || d.seat.Alone()) {
+		if d.event.ID == eventID && !d.committing.Load() && matches(d) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasAlone reports whether a handler hangs on this event and no other.
+func (h *hungHandlers) hasAlone(eventID string) bool {
+	return h.has(eventID, func(d *delivery) bool { return d.seat == nil || d.seat.Alone() })
 }
 
 func (h *hungHandlers) runs() []roster.Run {

@@ -89,6 +89,8 @@ type Repeat struct {
 type Recall interface {
 	// AwaitRate waits until the subscription's rate allows the handler to start.
 	AwaitRate(context.Context)
+	// BeforeNote records that the attempt may wait for its note.
+	BeforeNote()
 	// AfterNote records that the wait for the note is over. It then waits while the handler hangs on the same event in this
 	// process.
 	AfterNote(context.Context) error
@@ -132,6 +134,13 @@ func WithRecall(ctx context.Context, r Recall) context.Context {
 func AwaitRate(ctx context.Context) {
 	if r, ok := ctx.Value(recallKey{}).(Recall); ok {
 		r.AwaitRate(ctx)
+	}
+}
+
+// BeforeNote tells the [Recall] of ctx, if it has one.
+func BeforeNote(ctx context.Context) {
+	if r := RecallOf(ctx); r != nil {
+		r.BeforeNote()
 	}
 }
 

@@ -124,6 +124,7 @@ func (s Source) revert(migrations ...Migration) string {
 const lockedSQL = `set transaction isolation level read committed;
 set local statement_timeout = 0;
 set local lock_timeout = 0;
+set local idle_in_transaction_session_timeout = '1min';
 set local standard_conforming_strings = on;
 select pg_advisory_xact_lock(hashtextextended('jetmesh.migrate.%s', 0));
 do $jetmesh$

@@ -41,9 +41,11 @@ const Overrides = `concat(
 	case when current_setting('transaction_timeout', true) <> '0' then set_config('transaction_timeout', '0', true) end,
 	` + DurableCommitSQL + `, ` + KeepAliveSQL + `)`
 
-// Settings is the first statement of a transaction that writes, and takes more than one round trip. Its timeout frees
-// the locks of a client that is frozen, or has vanished behind a proxy.
-const Settings = `select ` + Overrides + `, set_config('idle_in_transaction_session_timeout', '1min', true)`
+// LimitIdleSQL is an SQL expression that frees a transaction's locks if its client is frozen, or has vanished behind a proxy.
+const LimitIdleSQL = `set_config('idle_in_transaction_session_timeout', '1min', true)`
+
+// Settings is the first statement of a transaction that writes, and takes more than one round trip.
+const Settings = `select ` + Overrides + `, ` + LimitIdleSQL
 
 // ReadSettings is [Settings] for a transaction that only reads, and whose caller may take its time.
 const ReadSettings = `select ` + Overrides + `,

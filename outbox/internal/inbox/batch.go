@@ -30,6 +30,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 	return func(ctx context.Context, b mesh.Batch[T]) error {
 		for i := range b {
 			db.noteIfSuperseded(&b[i].Event, b[i].Note)
+			sibling.BeforeNote(b[i].Context())
 		}
 		notes := notesOf(db.Schema, b)
 		var unnoted []Note

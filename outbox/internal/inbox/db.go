@@ -126,6 +126,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		noted, known, done := false, false, false
 		var found foundNotes
 		err = t.Run(ctx, func(tx Tx) error {
+			sibling.BeforeNote(ctx)
 			first, inbox, err := t.Insert(ctx, n)
 			switch {
 			case err != nil:

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -33,7 +34,14 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 	if err != nil {
 		return err
 	}
-	return t.Run(ctx, func(Tx) error { return anydriver.QueryRow(ctx, t.AnyDriver(), db.Schema.SQL(statement), args, dest...) })
+	return t.Run(ctx, func(Tx) error {
+		if !db.Shared() { // a single connection may be in a test's transaction
+			if _, err := t.AnyDriver().Exec(ctx, `select `+readcommitted.LimitIdleSQL); err != nil {
+				return err
+			}
+		}
+		return anydriver.QueryRow(ctx, t.AnyDriver(), db.Schema.SQL(statement), args, dest...)
+	})
 }
 
 // errAwaitsRepair hands an event back, as in an outage.

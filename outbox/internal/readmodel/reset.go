@@ -104,10 +104,8 @@ func (m *Model) noteFailure(ctx context.Context, mesh consume.ReadModelMesh, fai
 }
 
 const (
-	// One process tries at a time. If they queued, their waits for a lock would add up. A process that freezes must not
-	// keep its locks.
-	takeTurn = `select pg_try_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1::text || ' reset')),
-		set_config('idle_in_transaction_session_timeout', '1min', true)`
+	// One process tries at a time. If they queued, their waits for a lock would add up.
+	takeTurn      = `select pg_try_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1::text || ' reset'))`
 	awaitHandlers = `select pg_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1)), ` + readcommitted.DurableCommitSQL
 	// Postgres cancels an autovacuum only for a statement that has waited for deadlock_timeout.
 	outwaitVacuum = `select set_config('lock_timeout', (setting::int + 250)::text, true) from pg_settings

@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // A row is the read model's row.
@@ -55,6 +56,9 @@ func (m *Model) transact(ctx context.Context, store subscribers.Store, step func
 	err := m.Transact(ctx, func(tx anydriver.Conn, empty func() error) (err error) {
 		// The emptying must see what the handlers commit while it waits for them.
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed`); err != nil {
+			return err
+		}
+		if _, err := tx.Exec(ctx, `select `+readcommitted.LimitIdleSQL); err != nil {
 			return err
 		}
 		r, err = step(tx, empty)

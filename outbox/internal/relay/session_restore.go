@@ -4,23 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/jackc/pgerrcode"
-
-	"jetmesh/outbox/internal/store"
 )
 
-var errSchemaGone = errors.New("the outbox's schema is gone: wait until the restore has ended, or else run `jetmesh setup`")
+var errSchemaGone = errors.New("the outbox's tables are gone: wait until the restore has ended, or else run `jetmesh doctor`")
 
 // checkRestored returns an error while a dump is being restored, or a safeguard is missing for another reason. The relay
-// then waits. It ignores other failures of its query.
+// then waits. It ignores failures of its queries.
 func (r *Relay) checkRestored(ctx context.Context) error {
 	var missing []string
+	var gone bool
 	err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(`select {{schema}}.missing_safeguards()`)).Scan(&missing)
-	switch code := store.SQLState(err); {
+	if err != nil && r.hadSchema {
+		_ = r.db.QueryRow(ctx, r.cfg.Schema.SQL(`select to_regclass('{{schema}}.schema_version') is null`)).Scan(&gone)
+	}
+	switch {
 	case len(missing) > 0:
 		err = fmt.Errorf("in schema %s, %s: wait until the restore has ended, or else run `jetmesh doctor`", r.cfg.Schema, missing[0])
-	case r.hadSchema && (code == pgerrcode.InvalidSchemaName || code == pgerrcode.UndefinedFunction):
+	case gone:
 		err = errSchemaGone
 	default:
 		return nil

@@ -4,6 +4,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -143,28 +144,40 @@ func TestIdleLimitIsOfTheHandlersTransactionAlone(t *testing.T) {
 // Postgres ends the transaction, but the hung run keeps its place in the pool.
 func TestRetriesOfAHungEventDoNotTakeThePool(t *testing.T) {
 	t.Parallel()
-	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		env := fixture.WithEffects(t)
-		env.Relay(outbox.RelayConfig{})
-		var runs atomic.Int32
-		gate := make(chan struct{})
-		sub := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-			runs.Add(1)
-			<-gate
-			return fixture.Effect(ctx, tx, d)
+	for _, hangs := range []string{"the handler", "OnExhausted"} {
+		t.Run(hangs, func(t *testing.T) {
+			t.Parallel()
+			faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+				env := fixture.WithEffects(t)
+				env.Relay(outbox.RelayConfig{})
+				var runs atomic.Int32
+				gate := make(chan struct{})
+				hang := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+					runs.Add(1)
+					<-gate
+					return fixture.Effect(ctx, tx, d)
+				}
+				route := mesh.RawRoute("orders", mesh.AnyType)
+				sub := outbox.Handle(outbox.New(env.Pool), route, hang)
+				if hangs == "OnExhausted" {
+					refuse := func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }
+					sub = outbox.OnExhausted(outbox.Handle(outbox.New(env.Pool), route, refuse),
+						func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte], _ error) error { return hang(ctx, tx, d) })
+				}
+				sub.Timeout = 5 * time.Second
+				sub.Backoff = mesh.Backoff{Base: time.Second, Cap: time.Second}
+				env.Handle(sub)
+				id := env.Write(meshtest.Event("orders"))[0].Row.ID
+				time.Sleep(time.Minute)
+				if runs.Load() != 1 {
+					t.Errorf("%d runs hang on one event", runs.Load())
+				}
+				close(gate)
+				time.Sleep(20 * time.Second)
+				if effects := fixture.EffectsOf(t, env, id); effects != 1 {
+					t.Errorf("got %d effects", effects)
+				}
+			})
 		})
-		sub.Timeout = 5 * time.Second
-		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: time.Second}
-		env.Handle(sub)
-		id := env.Write(meshtest.Event("orders"))[0].Row.ID
-		time.Sleep(time.Minute)
-		if runs.Load() != 1 {
-			t.Errorf("%d runs hang on one event", runs.Load())
-		}
-		close(gate)
-		env.AwaitStatus(id, outbox.StatusDispatched)
-		if effects := fixture.EffectsOf(t, env, id); effects != 1 {
-			t.Errorf("got %d effects", effects)
-		}
-	})
+	}
 }
