@@ -108,7 +108,9 @@ func TestAuditLogSurvivesARollbackOfNATS(t *testing.T) {
 		}
 		meshtest.Await(t, "the connection to be back", func() bool { return m.NC.Stats().Reconnects > before && m.NC.IsConnected() })
 	}
-	act := func(reason string) { m.expect(exitOK, "mesh_", "", "token create --permission * --name "+reason+" --reason "+reason) }
+	act := func(reason string) {
+		m.expect(exitOK, "mesh_", "", "token create --permission * --name "+reason+" --reason "+reason)
+	}
 	act("kept")
 	restart(func() error { return os.CopyFS(earlier, os.DirFS(m.store)) })
 	act("lost")
