@@ -231,9 +231,7 @@ func TestEarlierDoubtBeyondTheInboxIsWarnedOf(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		s.billing.Relay(outbox.RelayConfig{})
-		stop := s.start(s.subscription())
-		s.handle(1)
-		stop()
+		s.leaveWorkUnmarked()
 		s.moveTo("upgraded")
 		s.start(s.subscription())()
 		time.Sleep(2 * marks.Margin)
@@ -241,9 +239,9 @@ func TestEarlierDoubtBeyondTheInboxIsWarnedOf(t *testing.T) {
 		if got := s.report().Warnings; len(got) > 0 {
 			s.t.Errorf("with all notes: got %q", got)
 		}
-		exec(s.t, s.billing, `delete from mesh.inbox where handled_at = (select min(handled_at) from mesh.inbox)`)
+		exec(s.t, s.billing, `delete from mesh.inbox where handled_at in (select handled_at from mesh.inbox order by 1 limit 2)`)
 		if got := s.report().Warnings; !strings.Contains(fmt.Sprint(got), "The repair begins before the inbox's oldest note") {
-			s.t.Errorf("without the first note: got %q", got)
+			s.t.Errorf("without the first notes: got %q", got)
 		}
 	})
 }

@@ -209,9 +209,7 @@ func TestLostEffectsAreNoticedAndComeBackOnce(t *testing.T) {
 func TestRestoreSoonAfterAChangeOfServerIsRepairedWhole(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
-		stop := s.start(s.subscription())
-		s.handle(1)
-		stop()
+		s.leaveWorkUnmarked()
 		// Like pg_upgrade, this gives the database another identity. That leaves a doubt about its last seconds.
 		exec(s.t, s.billing, `create or replace function mesh.home() returns text language sql stable as $$ select 'upgraded/5' $$`)
 		s.start(s.subscription())()

@@ -223,16 +223,21 @@ func (s *twoServices) workUnmarked(n int) {
 	}
 }
 
+// leaveWorkUnmarked runs a process that handles two events, and ends before it can mark the second.
+func (s *twoServices) leaveWorkUnmarked() {
+	stop := s.start(s.subscription())
+	s.handle(1)
+	exec(s.t, s.billing, `alter function mesh.read_mark rename to out_of_reach`)
+	s.handle(1)
+	stop()
+	exec(s.t, s.billing, `alter function mesh.out_of_reach rename to read_mark`)
+}
+
 func TestChangeOfServerAlertsIfAProcessCouldNotCheckItsWork(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		onServer(s.t, s.billing, "first")
-		stop := s.start(s.subscription())
-		s.handle(1)
-		exec(s.t, s.billing, `alter function mesh.read_mark rename to out_of_reach`)
-		s.handle(1)
-		stop()
-		exec(s.t, s.billing, `alter function mesh.out_of_reach rename to read_mark`)
+		s.leaveWorkUnmarked()
 		onServer(s.t, s.billing, "second")
 		s.start(s.subscription())
 		time.Sleep(time.Minute)
