@@ -41,6 +41,7 @@ import (
 //
 //  4. Both first insert the event's inbox note, and so wait for each other. If the note exists, neither is called.
 //  5. Both then look for the event's fence. If there is one, neither is called, and the event is exhausted.
+//     The fence of another action under the same key makes it a clash.
 //  6. Before the function commits, it turns its note into the fence. After mesh.Handled the note stays a note.
 //  7. A run removes a fence that is older than an operator's replay. The record remembers that replay, because repairs and
 //     refills raise the generation too.
@@ -133,6 +134,11 @@ func (d *delivery) withFunction(ctx context.Context, handler Handler) (context.C
 		}
 	}
 	return sibling.WithFence(ctx, fence), handler
+}
+
+// CheckFence implements [sibling.Recall].
+func (w *connectionWait) CheckFence(ctx context.Context, earlier sibling.Repeat) error {
+	return w.d.checkRepeat(ctx, &earlier)
 }
 
 // missFunction stands in for a function that only other processes have, as during a deploy.

@@ -107,6 +107,8 @@ type Recall interface {
 	// AwaitsRepair reports whether the handler must not run, because its database may have gone back in time, or may not be
 	// the one that the subscription is bound to.
 	AwaitsRepair(context.Context, Session) bool
+	// CheckFence returns an error if the event may clash with the earlier one, whose fence has stopped it.
+	CheckFence(context.Context, Repeat) error
 }
 
 // A Session is the connection on which a handler is about to run.

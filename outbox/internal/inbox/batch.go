@@ -50,7 +50,8 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
 				return errWithdrawn
 			}
-			if err := passFences(ctx, db, conn, b, fresh); err != nil {
+			fresh, err := passFences(ctx, db, conn, b, fresh)
+			if err != nil {
 				return err
 			}
 			unnoted = fresh

@@ -147,7 +147,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 				if err := db.checkMark(ctx, t); err != nil {
 					return err
 				}
-				if err := db.passFence(ctx, t.AnyDriver(), n); err != nil {
+				if first, err = db.passFence(ctx, t.AnyDriver(), n); err != nil {
 					return err
 				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {

@@ -1,17 +1,20 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
@@ -61,44 +64,76 @@ func (db *DB[Tx]) standingFences(ctx context.Context, tx anydriver.Conn, n Note,
 	return standing, err
 }
 
-// passFence returns an error if the event of a new note must not run.
-func (db *DB[Tx]) passFence(ctx context.Context, tx anydriver.Conn, n Note) error {
+// passFence reports whether the event of a new note is to run. It returns an error if a fence keeps it from that.
+func (db *DB[Tx]) passFence(ctx context.Context, tx anydriver.Conn, n Note) (runs bool, err error) {
 	fence := sibling.FenceOf(ctx)
 	if fence == nil {
-		return nil
+		return true, nil
 	}
 	standing, err := db.standingFences(ctx, tx, n, n.wantedFence(fence))
-	if len(standing) > 0 {
-		return errFenced
+	if err != nil || len(standing) == 0 {
+		return err == nil, err
 	}
-	return err
+	refusal, err := n.meetFence(ctx, tx)
+	return false, cmp.Or(err, refusal)
 }
 
-// passFences is [DB.passFence] for a batch. It fails the events that must not run, and has the others run again.
-func passFences[T, Tx any](ctx context.Context, db *DB[Tx], tx anydriver.Conn, b mesh.Batch[T], fresh []Note) error {
+// meetFence returns the result of an event that a fence has stopped. That may be a clash with the fence's event, or nil if
+// the event has already been handled as such a clash. ctx is the event's.
+func (n Note) meetFence(ctx context.Context, tx anydriver.Conn) (refusal, err error) {
+	attempt := sibling.RecallOf(ctx)
+	if attempt == nil || n.digest() == "" {
+		return errFenced, nil
+	}
+	wanted := []marks.NoteKey{{Type: n.Event.Type, Key: "#" + n.Event.ID}, {Type: n.Event.Type, Key: n.fenceKey()}}
+	notes, err := marks.ReadNotes(ctx, inSchema{tx, n.Schema}, n.Subscription, n.Event.Consumer, wanted)
+	if err != nil {
+		return nil, err
+	}
+	switch own, fence := notes[0], notes[1]; {
+	case own != nil:
+		return nil, nil
+	case fence != nil && fence.EventID != n.Event.ID:
+		refusal = attempt.CheckFence(ctx, sibling.Repeat{EventID: fence.EventID, Digest: (*int64)(fence.Digest)})
+	}
+	return cmp.Or(refusal, errFenced), nil
+}
+
+// passFences is [DB.passFence] for a batch, and returns the notes of the events that are to run. If it fails an event, it
+// has the others run again.
+func passFences[T, Tx any](ctx context.Context, db *DB[Tx], tx anydriver.Conn, b mesh.Batch[T], fresh []Note) ([]Note, error) {
 	if sibling.FenceOf(b[0].Context()) == nil { // a batch has one handler
-		return nil
+		return fresh, nil
 	}
 	noted := eventsOf(fresh)
 	var asked mesh.Batch[T]
+	var notes []Note
 	var wanted []wantedFence
 	for i, d := range b {
 		if noted[&b[i].Event] {
+			n := noteOf(d.Context(), db.Schema, d.Subscription, &b[i].Event)
 			asked = append(asked, d)
-			wanted = append(wanted, noteOf(d.Context(), db.Schema, d.Subscription, &d.Event).wantedFence(sibling.FenceOf(d.Context())))
+			notes = append(notes, n)
+			wanted = append(wanted, n.wantedFence(sibling.FenceOf(d.Context())))
 		}
 	}
 	standing, err := db.standingFences(ctx, tx, fresh[0], wanted...)
 	if err != nil {
-		return db.beforeHandler(ctx, err)
+		return nil, db.beforeHandler(ctx, err)
 	}
-	if len(standing) == 0 {
-		return nil
+	var undone error
+	for _, i := range slices.Backward(standing) {
+		refusal, err := notes[i].meetFence(asked[i].Context(), tx)
+		if err != nil {
+			return nil, db.beforeHandler(ctx, err)
+		}
+		if refusal != nil {
+			asked[i].Fail(refusal)
+			undone = gather.ErrUndone
+		}
+		notes = slices.Delete(notes, i, i+1)
 	}
-	for _, i := range standing {
-		asked[i].Fail(errFenced)
-	}
-	return gather.ErrUndone
+	return notes, undone
 }
 
 // OnExhausted returns a handler that calls fn unless the event has a note or a fence. It returns nil for a nil fn.

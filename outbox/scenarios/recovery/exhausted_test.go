@@ -5,6 +5,7 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -131,4 +132,67 @@ func TestRelayBringsBackWhatOnExhaustedDidInItsOwnDatabase(t *testing.T) {
 	exhaustAll()
 	r.Restore()
 	exhaustAll()
+}
+
+func TestKeyOfALostEventThatRanOnExhaustedIsAClash(t *testing.T) {
+	for _, batches := range []bool{false, true} {
+		t.Run(fmt.Sprint("batches=", batches), func(t *testing.T) {
+			withTwoServices(t, func(s *twoServices) {
+				s.shop.Relay(outbox.RelayConfig{})
+				box := outbox.New(s.billing.Pool)
+				check := func(amount int) error {
+					if amount == 30 || amount == 40 {
+						return mesh.Permanent(errors.New("no such card"))
+					}
+					return nil
+				}
+				sub := outbox.Handle(box, charged, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+					if err := check(d.Data); err != nil {
+						return err
+					}
+					return enter(ctx, tx, d)
+				})
+				if batches {
+					sub = outbox.HandleBatch(box, charged, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+						for _, d := range b {
+							if err := check(d.Data); err != nil {
+								d.Fail(err)
+							}
+						}
+						return enterAll(ctx, tx, b)
+					})
+				}
+				s.start(outbox.OnExhausted(sub, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte], _ error) error {
+					_, err := tx.Exec(ctx, `insert into entry (n) values ($1::text::int)`, string(d.Data))
+					return err
+				}))
+				s.loseOrders()
+				s.place(3, 31)
+				s.place(4, 40) // a client's retry
+				s.expectAmounts(10, 20, 30, 40)
+				op := s.shopOperator()
+				clashes := s.clashes(op)
+				if len(clashes) != 1 || clashes[0].Key != "order-placed:3" || clashes[0].LostEventID == "" {
+					s.t.Fatalf("got the clashes %+v, want that of order 3", clashes)
+				}
+				if got := scan[string](s.t, s.shop, `select error_code from mesh.outbox where aggregate_id = '4'`); got != "exhausted_before" {
+					s.t.Errorf("the retry has the code %s", got)
+				}
+				_, err := op.Replay(s.t.Context(), clashes[0].EventID, outbox.Action{})
+				requireNoError(s.t, err)
+				s.expectAmounts(10, 20, 30, 31, 40)
+
+				// Only the inbox still knows that the clash has run.
+				records, err := op.Mesh.JetStream().Stream(s.t.Context(), "KV_"+op.Mesh.Names.FailuresBucket())
+				requireNoError(s.t, err)
+				requireNoError(s.t, records.Purge(s.t.Context()))
+				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now(), outbox.RefillOptions{})
+				requireNoError(s.t, err)
+				s.expectAmounts(10, 20, 30, 31, 40)
+				if open := s.clashes(op); len(open) > 0 {
+					s.t.Errorf("these are open after the run and a resend: %+v", open)
+				}
+			})
+		})
+	}
 }
