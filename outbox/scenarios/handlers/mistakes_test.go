@@ -47,11 +47,11 @@ func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
 		for _, aggregate := range []string{"a", "b"} {
 			repeat := second.Event
 			repeat.AggregateID = aggregate
-			repeat.Payload = []byte("3")
+			repeat.Payload = []byte("1") // another one would be a clash
 			fixture.DeliverAgain(t, env, m, repeat)
 		}
 		fixture.AwaitAcked(t, env, "orders", 4)
-		exec(t, env, `update mesh.inbox set aggregate = null`) // a stored note may lack it
+		exec(t, env, `update mesh.inbox set aggregate = null, digest = null`) // a stored note may lack them
 		second.AggregateID = "c"
 		fixture.DeliverAgain(t, env, m, second.Event)
 		fixture.AwaitAcked(t, env, "orders", 5)
