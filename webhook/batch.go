@@ -76,7 +76,7 @@ type sendFunc func(e *mesh.Event, maySend func() bool) (*Attempt, error)
 // add puts an event into the open batch and waits for its result. The caller that opened the batch sends it.
 func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, maySend func() bool, send sendFunc) (*Attempt, error) {
 	item := batchItem{ID: e.ID, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Time: e.Time, DataBase64: e.Payload}
-	item.IdempotencyKey = action.ID(e)
+	item.IdempotencyKey = action.WebhookKey(e)
 	if (e.ContentType == "" || strings.Contains(e.ContentType, "json")) && json.Valid(e.Payload) {
 		item.Data = e.Payload
 		item.DataBase64 = nil

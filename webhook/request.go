@@ -72,7 +72,7 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 		for name, value := range d.eventHeaders {
 			h.Set(name, escape(value))
 		}
-	} else if id := action.ID(e); id != "" {
+	} else if id := action.WebhookKey(e); id != "" {
 		h.Set(headerIdempotencyKey, id)
 	}
 	d.setTraceHeaders(ctx, e, h)

@@ -40,11 +40,12 @@ func TestEndpointsGetOneKeyForAnEventThatIsWrittenAgain(t *testing.T) {
 	f.run()
 
 	// send returns the key that both endpoints have got. It then removes the row, as a restore would.
-	send := func(aggregate, traceState, tenant string) (key string) {
+	send := func(aggregate, traceState, tenant, payload string) (key string) {
 		e := meshtest.Event("billing")
 		e.AggregateID = aggregate
 		e.IdempotencyKey = "invoice:1050"
 		e.TraceState = traceState
+		e.Payload = []byte(payload)
 		e.Headers = map[string]string{"tenant": tenant}
 		f.Write(e)
 		var keys []string
@@ -52,6 +53,9 @@ func TestEndpointsGetOneKeyForAnEventThatIsWrittenAgain(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			keys = got[aggregate]
+			if len(keys) == 2 {
+				delete(got, aggregate)
+			}
 			return len(keys) == 2
 		})
 		if _, err := f.Pool.Exec(t.Context(), `delete from mesh.outbox`); err != nil || keys[0] != keys[1] {
@@ -59,14 +63,22 @@ func TestEndpointsGetOneKeyForAnEventThatIsWrittenAgain(t *testing.T) {
 		}
 		return keys[0]
 	}
-	first := send("first", "jetmesh=order-a", "acme")
-	if again := send("again", "jetmesh=order-a", "acme"); len(first) != 32 || again != first {
+	first := send("first", "jetmesh=order-a", "acme", "1")
+	if first != "2417b26f50e1d060d53d584cfed30f67" {
+		t.Errorf("got the key %q, but partners have stored another", first)
+	}
+	if again := send("again", "jetmesh=order-a", "acme", "2"); again != first {
 		t.Errorf("the repeat has the key %q, and the first event %q", again, first)
 	}
-	if send("another-order", "jetmesh=order-b", "acme") == first || send("another-tenant", "jetmesh=order-a", "bolt") == first {
+	if send("another-order", "jetmesh=order-b", "acme", "1") == first || send("another-tenant", "jetmesh=order-a", "bolt", "1") == first {
 		t.Error("another action has the first one's key")
 	}
-	if key := send("no-cause", "", "acme"); key != "" {
-		t.Errorf("an event without a cause has the key %q", key)
+
+	request := send("request", "", "acme", "1")
+	if again := send("request", "", "acme", "1"); len(request) != 32 || again != request {
+		t.Errorf("a client's repeat has the key %q, and its first event %q", again, request)
+	}
+	if send("request", "", "acme", "2") == request || send("request", "", "bolt", "1") == request || send("other", "", "acme", "1") == request {
+		t.Error("another request has the first one's key")
 	}
 }

@@ -35,7 +35,20 @@ func ID(e *event.Event) string {
 	if e.IdempotencyKey == "" || e.Cause == "" {
 		return ""
 	}
-	hash := sha256.Sum256([]byte(strings.Join([]string{e.IdempotencyKey, tenant.Of(e.Headers), e.Cause}, "\x00")))
+	return nameOf(e.IdempotencyKey, tenant.Of(e.Headers), e.Cause)
+}
+
+// WebhookKey is [ID], but also names an event that has a key and no cause. A client that repeats its request sends the same
+// payload. Handlers go by ID, because the names of their events depend on it.
+func WebhookKey(e *event.Event) string {
+	if e.IdempotencyKey == "" || e.Cause != "" {
+		return ID(e)
+	}
+	return nameOf(e.IdempotencyKey, tenant.Of(e.Headers), e.Type, e.AggregateType, e.AggregateID, string(e.Payload))
+}
+
+func nameOf(parts ...string) string {
+	hash := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return hex.EncodeToString(hash[:16])
 }
 
