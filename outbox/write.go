@@ -109,8 +109,12 @@ func (e *TakenError) Error() string {
 func takenErrors(events []mesh.Event, written []Written) error {
 	var errs []error
 	for i, w := range written {
-		if w.Existed && !action.SameTarget(&events[i], &w.Row.Event) {
-			errs = append(errs, &TakenError{Event: events[i], Row: w.Row})
+		switch e := &events[i]; {
+		case !w.Existed || action.SameTarget(e, &w.Row.Event):
+		case e.Consumer == w.Row.Consumer && e.Type == w.Row.Type:
+			errs = append(errs, action.Taken(&TakenError{Event: *e, Row: w.Row}))
+		default:
+			errs = append(errs, &TakenError{Event: *e, Row: w.Row})
 		}
 	}
 	return errors.Join(errs...)

@@ -23,9 +23,9 @@ type Clash struct {
 	AggregateID   string    `json:"aggregateId"`
 	Key           string    `json:"idempotencyKey"`
 	EventID       string    `json:"eventId"`
-	LostEventID   string    `json:"lostEventId,omitempty"` // the earlier event; empty for a command or a flow
+	LostEventID   string    `json:"lostEventId,omitempty"` // the earlier event; empty for a command, a flow or a follow-up
 	NoticedAt     time.Time `json:"noticedAt"`
-	// DeadLetter is the number of the copy that stands for a dropped event. It is 0 if the event itself is exhausted.
+	// DeadLetter is the number of the copy that stands for a dropped event. It is 0 if the event itself has failed.
 	DeadLetter uint64 `json:"deadLetter,omitempty"`
 }
 
@@ -41,7 +41,7 @@ func FindClashes(ctx context.Context, op outbox.Operator) (clashes []Clash, err 
 	}
 	copies := map[[2]string]int{} // by subscription and id
 	err = meshaccess.Engine(op.Mesh).Ledger.EachRecord(ctx, func(r *mesh.Record, _ uint64) {
-		open := r.Status == mesh.RecordFailed && r.Exhausted && r.ErrorCode == action.CodeClash
+		open := r.Status == mesh.RecordFailed && r.ErrorCode == action.CodeClash
 		if !open || !slices.Contains(s.mark.Sources, r.Source) && !runsHere(r.Subscription) {
 			return
 		}

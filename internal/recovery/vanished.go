@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -63,6 +64,7 @@ type VanishedEvent struct {
 	Type          string    `json:"type"`
 	AggregateType string    `json:"aggregateType"`
 	AggregateID   string    `json:"aggregateId"`
+	Tenant        string    `json:"tenant,omitempty"`
 	Key           string    `json:"idempotencyKey,omitempty"`
 	Consumer      string    `json:"consumer"`
 	// WrittenAgain says that a newer event has its key, and its cause or payload: a handler or a client has repeated it.
@@ -204,7 +206,7 @@ func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own
 	}
 	return VanishedEvent{
 		ID: id, EventID: e.ID, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: e.IdempotencyKey, Consumer: e.Consumer,
-		event: &e, seq: msg.Seq,
+		Tenant: tenant.Of(e.Headers), event: &e, seq: msg.Seq,
 	}, true
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
@@ -50,7 +51,7 @@ func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) er
 	if declared {
 		return refuseFromCode(d.Name)
 	}
-	return refuseOtherTenant(d.Name)
+	return action.Taken(refuseOtherTenant(d.Name))
 }
 
 // ofOtherTenant is the SQL condition that a schedule is of another tenant than $2.

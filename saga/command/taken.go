@@ -40,5 +40,9 @@ func (c *Command) checkKey(stored *Command) error {
 		field, value = "id", c.ID
 		remedy = "leave the id out, and the command gets a new one"
 	}
-	return &takenError{mesh.FieldError{Field: field, Reason: fmt.Sprintf("%q belongs to %s: %s", value, whose, remedy)}, taken}
+	err := &takenError{mesh.FieldError{Field: field, Reason: fmt.Sprintf("%q belongs to %s: %s", value, whose, remedy)}, taken}
+	if c.Consumer != stored.Consumer || c.Type != stored.Type {
+		return err
+	}
+	return action.Taken(err)
 }

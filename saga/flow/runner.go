@@ -57,7 +57,7 @@ func open[Tx any](box outbox.Client[Tx], tx Tx) (flowstore.Tx, error) {
 // started the same id. If the flow with the id has another tenant than the context, it returns a [mesh.FieldError]
 // instead, as do Cancel and Get.
 //
-// After an operator has replayed a clash of keys, its flow replaces an earlier one with the id that has finished. If that
+// In the run of a clash of keys, the flow replaces an earlier one with the id that has finished, of any tenant. If that
 // is unfinished or flagged, Start returns a permanent error: return it, and the event is a clash again.
 //
 // The flow has the context's trace id, or else the one that the transaction's events share. It keeps the context's

@@ -1,11 +1,11 @@
 package flow
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/tenant"
@@ -32,5 +32,11 @@ func whyTaken(ctx context.Context, tx flowstore.Tx, definition, id, callerTenant
 	if errors.Is(err, flowstore.ErrNotFound) { // it was purged meanwhile
 		return exists
 	}
-	return cmp.Or(err, checkTenant(&row.Flow, callerTenant), exists)
+	if err != nil {
+		return err
+	}
+	if err := checkTenant(&row.Flow, callerTenant); err != nil {
+		return action.Taken(err)
+	}
+	return exists
 }

@@ -6,4 +6,7 @@
 //
 // An operator may run a clash. Its handler then makes the same keys as for the earlier event, and so do the handlers of
 // what it writes. So the run has a [Suffix], which travels in a header and is added to each of those keys.
+//
+// If the outbox has given the key to another tenant or aggregate, the event is certainly new, and runs with a suffix at once.
+// Where no inbox can tell that, the handler fails on a key that is [Taken]. That is a clash too.
 package action

@@ -46,7 +46,7 @@ func (d *delivery) call(handlers context.Context) {
 	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == sibling.CodeCommittedEarly {
 		handlers = sibling.AfterEarlyCommit(handlers)
 	}
-	if d.overridesClash() {
+	if d.overridesClash() && d.ownKeyHasClashed() {
 		handlers = sibling.DespiteNote(handlers)
 	}
 	d.runSuffix = d.suffix()
@@ -82,6 +82,9 @@ func (d *delivery) call(handlers context.Context) {
 		})
 		if earlier := d.repeat.Swap(nil); earlier != nil && err == nil {
 			return d.checkRepeat(ctx, earlier)
+		}
+		if action.IsTaken(err) {
+			return followUpClash{err}
 		}
 		return err
 	})
@@ -242,7 +245,12 @@ func (d *delivery) Origin() lineage.Origin {
 }
 
 // Header serves [lineage.Header].
-func (d *delivery) Header(name string) string { return d.event.Headers[name] }
+func (d *delivery) Header(name string) string {
+	if suffix := d.ownSuffix.Load(); suffix != nil && name == action.Header {
+		return *suffix
+	}
+	return d.event.Headers[name]
+}
 
 // maxContentAge is how long a message in memory is trusted not to have been erased.
 const maxContentAge = 2 * time.Second

@@ -30,6 +30,31 @@ func (e *clashError) Error() string {
 	return fmt.Sprintf("an earlier event has had this idempotency key, with another payload: replay this one to run it, or skip it (key %q, event %s)", e.key, e.earlier)
 }
 
+// A followUpClash is the error of a handler that writes under the key of another tenant or aggregate. The handler's keys may
+// be at fault, so the event is still retried, and a deploy heals it.
+type followUpClash struct{ error }
+
+func (e followUpClash) ErrorCode() string { return action.CodeClash }
+func (e followUpClash) Unwrap() error     { return e.error }
+
+func (e followUpClash) Error() string {
+	return e.error.Error() + "; if a failover has handed out an id again, run `jetmesh recover`"
+}
+
+// SetApart implements [sibling.Recall]. Two outboxes may use the same keys every day, but one outbox gives a key to another
+// tenant or aggregate only after it has lost or purged the first event.
+func (w *connectionWait) SetApart(ctx context.Context, earlier sibling.Repeat) (bool, error) {
+	d := w.d
+	if d.runSuffix != "" || earlier.Digest == nil {
+		return false, nil
+	}
+	reused, err := d.sharesOutboxWith(ctx, action.Digest(*earlier.Digest))
+	if reused {
+		d.ownSuffix.Store(new(string(action.SuffixOf(&d.event, d.Origin().ID))))
+	}
+	return reused, err
+}
+
 // NoteRepeat implements [sibling.Recall].
 func (w *connectionWait) NoteRepeat(r sibling.Repeat) { w.d.repeat.Store(&r) }
 
@@ -43,14 +68,19 @@ func (d *delivery) overridesClash() bool {
 	return d.record.ClashReplayed || isOperatorsReplay(d.record) && slices.ContainsFunc(d.record.Attempts, isClash)
 }
 
+// ownKeyHasClashed is false if only something that the handler writes has clashed.
+func (d *delivery) ownKeyHasClashed() bool {
+	return d.record.ClashesWith != "" || d.event.Consumer == action.CommandsConsumer
+}
+
 // suffix returns the suffix for the keys that the event's handler writes, or "".
 func (d *delivery) suffix() string {
 	inherited := d.event.Headers[action.Header]
 	if !d.overridesClash() {
 		return inherited
 	}
-	// If only a flow's id has clashed, the event keeps the suffix of its siblings, which may start the same flow.
-	if inherited != "" && d.record.ClashesWith == "" && d.event.Consumer != action.CommandsConsumer {
+	// If only a follow-up has clashed, the event keeps the suffix of its siblings, which may start the same flow.
+	if inherited != "" && !d.ownKeyHasClashed() {
 		return inherited
 	}
 	return string(action.SuffixOf(&d.event, d.Origin().ID))
@@ -68,7 +98,7 @@ func (d *delivery) checkRepeat(ctx context.Context, earlier *sibling.Repeat) err
 	isClash, err := d.clashesWith(ctx, (*action.Digest)(earlier.Digest))
 	switch {
 	case err != nil:
-		return &event.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", sibling.ErrOutage, err)}
+		return err
 	case isClash:
 		clash := &clashError{key: d.event.IdempotencyKey, earlier: earlier.EventID}
 		d.clash.Store(clash)
@@ -83,11 +113,19 @@ func (d *delivery) clashesWith(ctx context.Context, note *action.Digest) (bool, 
 	if note == nil || !note.Differs(action.DigestOf(&d.event)) {
 		return false, nil
 	}
+	return d.sharesOutboxWith(ctx, *note)
+}
+
+// sharesOutboxWith postpones the event if it cannot tell.
+func (d *delivery) sharesOutboxWith(ctx context.Context, note action.Digest) (bool, error) {
 	if note.IsFrom(d.event.Source) {
 		return true, nil
 	}
 	rewinds, err := d.r.pool.rewinds.since(ctx, d.r.pool.marks(), d.startedAt)
-	return slices.ContainsFunc(rewinds.Former(d.event.Source), note.IsFrom), err
+	if err != nil {
+		return false, &event.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", sibling.ErrOutage, err)}
+	}
+	return slices.ContainsFunc(rewinds.Former(d.event.Source), note.IsFrom), nil
 }
 
 // A rewindCache lets the events that are dropped at the same time share one read.

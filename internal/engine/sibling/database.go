@@ -78,7 +78,7 @@ const NoInbox = "none"
 // ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called")
 
-// A Repeat describes the earlier event for whose key an inbox has dropped another.
+// A Repeat describes the earlier event whose note has the key of another.
 type Repeat struct {
 	EventID string
 	Digest  *int64 // an action.Digest; nil in a note without checksums
@@ -102,6 +102,9 @@ type Recall interface {
 	NoteEffect(key string, found bool)
 	// NoteRepeat records that the handler was not called, because the event's key has another event's note.
 	NoteRepeat(Repeat)
+	// SetApart gives the event's context a suffix, if the earlier event, which has had its key for another tenant or
+	// aggregate, is of the same outbox.
+	SetApart(context.Context, Repeat) (bool, error)
 	// ComparesMark reports whether the attempt must call AwaitsRepair.
 	ComparesMark() bool
 	// AwaitsRepair reports whether the handler must not run, because its database may have gone back in time, or may not be

@@ -32,7 +32,7 @@ var clashes = feature{
 	ops: []op{
 		{"place {new}", 5, placeOrder},
 		{"place-again pick={0|1|2}", 2, placeAgain},
-		{"reuse-key {new} pick={0|1|2} as={retry|another|another}", 2, reuseKey},
+		{"reuse-key {new} pick={0|1|2} as={retry|another|another|gift}", 2, reuseKey},
 		{"decide-clash {run|dismiss} pick={0|1}", 2, decideClash},
 	},
 	situations: []situation{
@@ -90,6 +90,7 @@ type shopState struct {
 type placedOrder struct {
 	mark   string
 	number int
+	gift   bool // its aggregate has another type, so it is no clash with a purchase
 	id     string
 	sent   bool  // NATS had it before a restore
 	lostIn *loss // nil while the shop has it
@@ -153,7 +154,7 @@ func placeAgain(w *world, l line) bool {
 		return false
 	}
 	first := orders[len(orders)-1-number(l.arg("pick"))%len(orders)]
-	return w.place(&placedOrder{mark: first.mark, number: first.number})
+	return w.place(&placedOrder{mark: first.mark, number: first.number, gift: first.gift})
 }
 
 // reuseKey lets the shop forget the key of a billed order, as a purge does, and then uses it for a retry or another order.
@@ -170,9 +171,10 @@ func reuseKey(w *world, l line) bool {
 		select exists (select from copy)`
 	var forgotten bool
 	check(w.restorable.pool.QueryRow(call(), forget, first.mark, fmt.Sprint(orderKey, first.number)).Scan(&forgotten))
-	next := &placedOrder{mark: l.target(), number: first.number}
+	next := &placedOrder{mark: l.target(), number: first.number, gift: l.arg("as") == "gift"}
 	if l.arg("as") == "retry" {
 		next.mark = first.mark
+		next.gift = first.gift
 	}
 	state := stateOf[shopState](w)
 	state.reusedKey = state.reusedKey || forgotten
@@ -183,6 +185,9 @@ func reuseKey(w *world, l line) bool {
 func (w *world) place(o *placedOrder) (placed bool) {
 	ctx, write := call(), outbox.New(nil).Write
 	e := billingEvent(newPayload(o.mark, fmt.Sprint(o.number), ""), fmt.Sprint(orderKey, o.number))
+	if o.gift {
+		e.AggregateType = "gift"
+	}
 	if w.settings["shop"] == "publishes" {
 		write = outbox.New(nil).Publish
 		e.Consumer = ""
@@ -392,7 +397,7 @@ func (w *world) hasRival(f *facts, mark string) bool {
 	orders := w.placedOrders()
 	i := slices.IndexFunc(orders, func(o *placedOrder) bool { return o.mark == mark })
 	return i >= 0 && slices.ContainsFunc(orders, func(o *placedOrder) bool {
-		return o.number == orders[i].number && o.mark != mark && len(f.effectsOf(billing, o.mark)) > 0
+		return o.number == orders[i].number && o.gift == orders[i].gift && o.mark != mark && len(f.effectsOf(billing, o.mark)) > 0
 	})
 }
 

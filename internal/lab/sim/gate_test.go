@@ -82,6 +82,8 @@ var oldFaults = []oldFault{
 		{"internal/engine/consume/clash.go", "isClash, err := d.clashesWith(ctx, (*action.Digest)(earlier.Digest))", "if FAULT { return nil }; @"}}},
 	{"the follow-up of a replayed clash is dropped", "key-is-used-again-after-a-purge", [][3]string{
 		{"internal/engine/consume/clash.go", `d.runSuffix == ""`, "FAULT || @"}}},
+	{"the follow-up of another aggregate's key is dropped", "key-goes-to-another-aggregate", [][3]string{
+		{"internal/engine/consume/clash.go", "earlier.Digest == nil", "FAULT || @"}}},
 	{"a reused key hides a vanished event", "reused-key-hides-a-vanished-event", [][3]string{
 		{"internal/recovery/writtenagain.go", "e.WrittenAgain = s.Payload == \"\" ||", "@ FAULT ||"}}},
 }

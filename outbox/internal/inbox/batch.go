@@ -12,8 +12,11 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/tenant"
@@ -54,6 +57,10 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			if err != nil {
 				return err
 			}
+			ctx, err := setBatchApart(ctx, conn, b, fresh)
+			if err != nil {
+				return err
+			}
 			unnoted = fresh
 			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {
 				superseded := !run.Takes(&d.Event)
@@ -68,6 +75,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			return undoIfFailed(ctx, conn, b, fn(ctx, tx, events))
 		})
 		inserted := eventsOf(unnoted)
+		second := eventsOf(secondNotes(unnoted))
 		for i, d := range b {
 			switch e := &b[i].Event; {
 			case !splittable || errors.Is(err, errWithdrawn):
@@ -76,11 +84,41 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			case sibling.FollowsEarlyCommit(d.Context()) && !inserted[e]:
 				d.Fail(errStillNoted)
 			default:
-				noteOf(d.Context(), db.Schema, d.Subscription, e).report(d.Context(), inserted[e], found)
+				n := noteOf(d.Context(), db.Schema, d.Subscription, e)
+				n.second = second[e]
+				n.report(d.Context(), inserted[e], found)
 			}
 		}
 		return err
 	}
+}
+
+// setBatchApart is [Note.setApart] for a batch. The suffix is of the whole transaction, so it splits the batch until such an
+// event is alone.
+func setBatchApart[T any](ctx context.Context, tx anydriver.Conn, b mesh.Batch[T], fresh []Note) (context.Context, error) {
+	for _, d := range withNotes(b, secondNotes(fresh)) {
+		n := noteOf(d.Context(), fresh[0].Schema, d.Subscription, &d.Event)
+		n.second = true
+		switch apart, err := n.setApart(ctx, d.Context(), tx, d.Note); {
+		case err != nil:
+			return nil, err
+		case apart && len(b) > 1:
+			return nil, gather.ErrUndone
+		case apart:
+			ctx = lineage.WithHeader(ctx, action.Header, string(travel.Suffix(d.Context())))
+			return ctx, PassSuffix(ctx, tx)
+		}
+	}
+	return ctx, nil
+}
+
+func secondNotes(notes []Note) (second []Note) {
+	for _, n := range notes {
+		if n.second {
+			second = append(second, n)
+		}
+	}
+	return second
 }
 
 // notesOf returns a note for each action of a batch. All transactions insert their notes in this order, so that
@@ -291,7 +329,7 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 func insertEach[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (fresh []Note, inbox string, err error) {
 	for _, n := range notes {
 		var first bool
-		if first, inbox, err = t.Insert(ctx, n); err != nil {
+		if first, inbox, err = insertEither(ctx, t, &n); err != nil {
 			return nil, "", err
 		}
 		if first {

@@ -127,7 +127,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		var found foundNotes
 		err = t.Run(ctx, func(tx Tx) error {
 			sibling.BeforeNote(ctx)
-			first, inbox, err := t.Insert(ctx, n)
+			first, inbox, err := insertEither(ctx, t, &n)
 			switch {
 			case err != nil:
 			case first:
@@ -148,6 +148,9 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 					return err
 				}
 				if first, err = db.passFence(ctx, t.AnyDriver(), n); err != nil {
+					return err
+				}
+				if _, err := n.setApart(ctx, ctx, t.AnyDriver(), log); err != nil {
 					return err
 				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {

@@ -112,6 +112,6 @@ func (db *DB[Tx]) hasNote(ctx context.Context, n Note) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = t.Rollback(ctx) }()
-	first, _, err := t.Insert(ctx, n)
+	first, _, err := insertEither(ctx, t, &n)
 	return err == nil && !first, err
 }

@@ -171,7 +171,7 @@ func OnExhausted[Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[
 
 func (db *DB[Tx]) noteToFence(ctx context.Context, n Note) error {
 	const query = `select {{schema}}.note_to_fence($1, $2, $3, array(select json_array_elements_text($4::text::json)), $5, $6, $7::text::bigint)`
-	keys, _ := json.Marshal(n.keysToTry()) // strings always encode
+	keys, _ := json.Marshal(append(Keys(n.Event), n.key())) // strings always encode
 	args := []any{n.Subscription, n.Event.Consumer, n.Event.Type, string(keys), n.Event.ID, n.fenceKey(), strconv.Itoa(sibling.FenceOf(ctx).Generation)}
 	var turned bool
 	if err := anydriver.QueryRow(ctx, acquired[Tx](ctx).running.Load().conn, db.Schema.SQL(query), args, &turned); err != nil {

@@ -28,7 +28,8 @@ type Note struct {
 	Subscription string
 	Event        *mesh.Event
 
-	byID bool // the event runs despite its key's note, so its own note has its id
+	byID   bool // the event runs despite its key's note, so its own note has its id
+	second bool // it has the second of its [Keys]
 }
 
 // noteOf returns the note of the event whose handler got ctx.
@@ -70,11 +71,24 @@ func (n Note) key() string {
 	return Key(n.Event)
 }
 
-func (n Note) keysToTry() []string {
-	if n.byID {
-		return []string{n.key()}
+func (n Note) storedKey() string {
+	if n.second {
+		return Keys(n.Event)[1]
 	}
-	return Keys(n.Event)
+	return n.key()
+}
+
+// insertEither inserts a note under its first key, or else under its second, and changes n to say which.
+func insertEither[Tx any](ctx context.Context, t Transaction[Tx], n *Note) (first bool, inbox string, err error) {
+	n.second = false
+	first, inbox, err = t.Insert(ctx, *n)
+	if err != nil || first || n.byID {
+		return first, inbox, err
+	}
+	n.second = true
+	first, inbox, err = t.Insert(ctx, *n)
+	n.second = first
+	return first, inbox, err
 }
 
 // digest is "" for a note that no other event can have.
@@ -85,8 +99,8 @@ func (n Note) digest() string {
 	return strconv.FormatInt(int64(action.DigestOf(n.Event)), 10)
 }
 
-func (n Note) args(ctx context.Context, key string) []any {
-	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event), n.digest(), idleLimit(ctx)}
+func (n Note) args(ctx context.Context) []any {
+	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, n.storedKey(), n.Event.ID, Aggregate(n.Event), n.digest(), idleLimit(ctx)}
 }
 
 // idleMargin is the time beyond its Timeout that a handler has to end its transaction.
@@ -120,15 +134,9 @@ on conflict do nothing`
 // InsertPgx inserts the note unless it exists, and returns the inbox's name, or "" if tx hides its connection. It asks
 // for the name once per connection, because a pool may outlive a move of its database.
 func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox string, err error) {
-	for _, key := range n.keysToTry() {
-		tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args(ctx, key)...)
-		if err != nil {
-			return false, "", err
-		}
-		first = tag.RowsAffected() > 0
-		if first {
-			break
-		}
+	tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args(ctx)...)
+	if err != nil {
+		return false, "", err
 	}
 	if conn := tx.Conn(); conn != nil {
 		const key = "jetmesh.home"
@@ -142,7 +150,7 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 		}
 		inbox = identity.InboxName(n.Schema, home)
 	}
-	return first, inbox, nil
+	return tag.RowsAffected() > 0, inbox, nil
 }
 
 // An Insertion is what Postgres answers to an insert of notes, for a driver that keeps no data with its connections.
@@ -163,13 +171,8 @@ var homes sync.Map
 
 // insertSQL is [Note.InsertPgx] for database/sql.
 func (n Note) insertSQL(ctx context.Context, tx anydriver.SQL) (in Insertion, inbox string, err error) {
-	for _, key := range n.keysToTry() {
-		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(ctx, key), &in.xid, &in.fingerprint, &in.backend); err != nil {
-			return Insertion{}, "", err
-		}
-		if in.xid != "" {
-			break
-		}
+	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(ctx), &in.xid, &in.fingerprint, &in.backend); err != nil {
+		return Insertion{}, "", err
 	}
 	if inbox, err = n.inboxName(ctx, tx, in.fingerprint); err != nil {
 		return Insertion{}, "", err

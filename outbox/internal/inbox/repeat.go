@@ -51,6 +51,24 @@ func readFound(ctx context.Context, tx anydriver.Conn, dropped ...Note) (foundNo
 	return found, nil
 }
 
+// setApart gives the context of the note's event a suffix, if the event's outbox has had its key for another tenant or
+// aggregate. The handler would otherwise write the earlier event's keys again.
+func (n Note) setApart(ctx, ofEvent context.Context, tx anydriver.Conn, log func(string)) (bool, error) {
+	attempt := sibling.RecallOf(ofEvent)
+	if !n.second || n.Event.IdempotencyKey == "" || attempt == nil {
+		return false, nil
+	}
+	notes, err := marks.ReadNotes(ctx, inSchema{tx, n.Schema}, n.Subscription, n.Event.Consumer, []marks.NoteKey{{Type: n.Event.Type, Key: n.key()}})
+	if err != nil || notes[0] == nil {
+		return false, err
+	}
+	apart, err := attempt.SetApart(ctx, sibling.Repeat{EventID: notes[0].EventID, Digest: (*int64)(notes[0].Digest)})
+	if apart {
+		log("its key was that of the lost or purged event " + notes[0].EventID + ", so what it writes has a suffix")
+	}
+	return apart, err
+}
+
 // inSchema is a transaction as a [marks.Database].
 type inSchema struct {
 	tx     anydriver.Conn
@@ -69,7 +87,7 @@ func (n Note) report(ctx context.Context, inserted bool, found foundNotes) {
 		return
 	}
 	earlier := found[n.Event]
-	attempt.NoteEffect(cmp.Or(earlier.key, n.key()), !inserted)
+	attempt.NoteEffect(cmp.Or(earlier.key, n.storedKey()), !inserted)
 	if earlier.Note != nil && earlier.EventID != n.Event.ID {
 		attempt.NoteRepeat(sibling.Repeat{EventID: earlier.EventID, Digest: (*int64)(earlier.Digest)})
 	}

@@ -1,6 +1,7 @@
 package direct
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -227,11 +228,18 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		say(w, "This database has lost events that it had sent. NATS has %s of them, and nothing from before %s.",
 			quantity.Grouped(v.Count, "message"), operate.Time(v.SearchedSince))
 		gone := slices.DeleteFunc(slices.Clone(v.Events), func(e recovery.VanishedEvent) bool { return e.WrittenAgain })
-		t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
-		t.Terminal(operate.Whole("SENT"), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 20), operate.Whole("KEY").Optional(2),
+		listed := gone[max(len(gone)-maxPrintedVanished, 0):]
+		header := []string{"SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR"}
+		if slices.ContainsFunc(listed, func(e recovery.VanishedEvent) bool { return e.Tenant != "" }) {
+			header = append(header, "TENANT")
+		}
+		t := operate.NewTable(w, header...)
+		t.Terminal(operate.Whole("SENT"), operate.Cut("TENANT", 12), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 20), operate.Whole("KEY").Optional(2),
 			operate.Cut("DELIVERED TO", 12), operate.Cut("WAITS FOR", 9).Optional(1))
-		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
-			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, receiversOf(v, e.DeliveredTo, e.UncertainAt), receiversOf(v, e.WaitsFor, e.UncertainAt))
+		for _, e := range listed {
+			row := []any{operate.Time(e.SentAt), e.Type, e.AggregateType + "/" + e.AggregateID, e.Key,
+				receiversOf(v, e.DeliveredTo, e.UncertainAt), receiversOf(v, e.WaitsFor, e.UncertainAt), e.Tenant}
+			t.Row(row[:len(header)]...)
 		}
 		_ = t.Flush()
 		var uncertain []string
@@ -264,7 +272,7 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		say(w, "Lost events that were not sent yet, such as scheduled and held ones, cannot be listed.")
 	}
 	if v.KeysReused > 0 {
-		say(w, "New events have taken the keys of %s, with other payloads. Where the aggregate is the same too, a transactional handler reports a clash, "+
+		say(w, "New events have taken the keys of %s, with other payloads. Where the aggregate and the tenant are the same too, a transactional handler reports a clash, "+
 			"unless the inbox note of either event lacks the hash of its payload. With -o json, keyReusedBy names them.", quantity.Grouped(v.KeysReused, "lost message"))
 	}
 	if len(v.MayDropNew) > 0 {
@@ -283,13 +291,15 @@ func (c *recoverCall) printClashes(w io.Writer) {
 	}
 	say(w, "Lost or purged events have had the keys of %s. Their subscribers have handled the earlier event, and not the new one:", quantity.Grouped(len(clashes), "new event"))
 	for _, clash := range clashes[:min(len(clashes), maxPrintedClashes)] {
-		say(w, "- %s: %s of %s/%s, key %s", clash.Subscription, clash.Type, clash.AggregateType, clash.AggregateID, clash.Key)
+		say(w, "- %s: %s of %s/%s, key %s", clash.Subscription, clash.Type, clash.AggregateType, clash.AggregateID, cmp.Or(clash.Key, "none"))
 		ids := "  new " + clash.EventID
 		if clash.DeadLetter > 0 {
 			ids += fmt.Sprintf(" (dead letter %d)", clash.DeadLetter)
 		}
 		if clash.LostEventID != "" {
 			ids += "\n  earlier " + clash.LostEventID
+		} else {
+			ids += "\n  its error names the key or id that is taken"
 		}
 		for line := range strings.Lines(ids) {
 			fmt.Fprintln(w, operate.Printable(strings.TrimSuffix(line, "\n")))
