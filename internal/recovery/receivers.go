@@ -116,6 +116,11 @@ func (r *receiver) dropsRepeats(eventType string) bool {
 	return r.transactional != nil
 }
 
+// getsSameKey reports whether the receiver is an endpoint, and gets an event's repeat with the same Webhook-Idempotency-Key.
+func (r *receiver) getsSameKey(e *VanishedEvent) bool {
+	return r.endpoint != nil && (r.endpoint.Owner || e.sameCause)
+}
+
 func (r *receiver) dropsAllRepeats() bool {
 	return r.transactional != nil && !slices.Contains(slices.Collect(maps.Values(r.transactional)), false)
 }

@@ -49,7 +49,8 @@ type Vanished struct {
 	// Trimmed says that NATS no longer has the first messages that were sent after the backup.
 	Trimmed bool `json:"trimmed,omitempty"`
 
-	sent marks.Period // from the first of the events to the last, listed or not
+	sent         marks.Period // from the first of the events to the last, listed or not
+	unrecognised bool         // see [Vanished.RepeatsUnrecognised]
 
 	requests  []VanishedEvent // of flows, and their undos; only during the search
 	reminders []mesh.Event    // see [RemindFlows]
@@ -77,9 +78,13 @@ type VanishedEvent struct {
 	// UncertainAt has those whose databases went back too. Only their own tables show whether they have the effect.
 	UncertainAt []string `json:"uncertainAt,omitempty"`
 
-	event *mesh.Event // only until it is listed
-	seq   uint64
+	event     *mesh.Event // only until it is listed
+	seq       uint64
+	sameCause bool // as the event that repeats it, or neither has one
 }
+
+// RepeatsUnrecognised reports whether a receiver in GetTwice has nothing by which to recognise a repeat.
+func (v *Vanished) RepeatsUnrecognised() bool { return v.unrecognised }
 
 // selectVanished returns the positions of the messages that have no row and no entry in the log, unless the relay may have
 // purged those. A scheduled event that went back to waiting has not vanished.
@@ -264,6 +269,7 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		case e.Key == "" || r.dropsRepeats(e.Type):
 		case e.WrittenAgain:
 			v.GetTwice = with(v.GetTwice, r.title())
+			v.unrecognised = v.unrecognised || !r.getsSameKey(&e)
 		case e.KeyReusedBy != "":
 			if r.endpoint == nil || r.endpoint.Owner { // other endpoints do not get the key
 				v.MayDropNew = with(v.MayDropNew, r.title())

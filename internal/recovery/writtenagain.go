@@ -51,7 +51,8 @@ func compareSuccessors(ctx context.Context, db database, messages streamread.Sou
 		}
 		e := &events[i]
 		cause, _ := lineage.Split(s.TraceState)
-		e.WrittenAgain = s.Payload == "" || e.event.Cause != "" && e.event.Cause == cause.Lasting()
+		e.sameCause = e.event.Cause == cause.Lasting()
+		e.WrittenAgain = s.Payload == "" || e.event.Cause != "" && e.sameCause
 		if !e.WrittenAgain {
 			e.KeyReusedBy = s.ID
 			undecided[e.seq] = i

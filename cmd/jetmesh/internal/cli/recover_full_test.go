@@ -6,6 +6,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -19,6 +21,8 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
 )
 
 // logicalCopy copies a database that nothing uses, as a dump and its restore would.
@@ -173,10 +177,21 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 func TestRecoverIsCompleteIfTheReceiversDropRepeats(t *testing.T) {
 	shop := newRestoreDrill(t)
 	shop.Handle(outbox.Handle(outbox.New(shop.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	partner := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(partner.Close)
+	endpoint := endpoints.Endpoint{Name: "partner", Consumers: []string{"mail"}, Settings: webhook.Endpoint{URL: partner.URL, Signing: new(false)}}
+	registry := endpoints.NewRegistry(shop.NewMesh())
+	endpoint = must(registry.Create(t.Context(), endpoint, "test"))(t)
+	must(0, registry.Place(t.Context(), &endpoint))(t)
 	restored := shop.restoreBilling()
 	shop.expect(6, "Start or resume billing", "", "recover --yes --wait 100s"+shop.on(restored))
 	runBilling(restored)
-	shop.awaitRecover("The repair is complete", shop.on(restored))
+	restored.AwaitCount(outbox.StatusDispatched, billedOrders)
+	meshtest.Await(t, "the repair to end", func() bool {
+		_, out, _ := runCommand(t, strings.Fields("recover"+shop.on(restored))...)
+		return strings.Contains(out, recovery.Repaired) && strings.Contains(out, "These get events twice: endpoint partner.")
+	})
+	shop.expect(exitOK, "The repair is complete", "", "recover"+shop.on(restored))
 }
 
 // The participant shares the flows' database, so only NATS still knows that it has refunded a charge at its gateway.

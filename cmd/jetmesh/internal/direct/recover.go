@@ -346,7 +346,7 @@ func (c *recoverCall) finish() error {
 	r.Subscribers = append([]recovery.Subscriber{}, c.report.Subscribers...)
 	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored)+len(r.Store.OwedReplays) == 0
 	r.MoreMayHaveVanished = r.Vanished.Trimmed || r.Vanished.HasSent && !c.opts.Since.IsZero()
-	sentOnce := r.Vanished.Count+len(r.Vanished.GetTwice) == 0 && !r.MoreMayHaveVanished
+	sentOnce := r.Vanished.Count == 0 && !r.Vanished.RepeatsUnrecognised() && !r.MoreMayHaveVanished
 	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && sentOnce && len(r.Clashes) == 0
 	if c.s.Admin.Output == "json" {
 		if err := settings.PrintJSON(c.cmd.OutOrStdout(), r); err != nil {
