@@ -4,6 +4,7 @@ package admin_test
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
@@ -205,5 +208,31 @@ func TestNotificationsHideTheFieldsOfTheEventsOutbox(t *testing.T) {
 	})
 	if text := sent.String(); strings.Contains(text, "topsecret") || !strings.Contains(text, "twelve") {
 		t.Errorf("the receivers got %s; want the total and not the card", text)
+	}
+}
+
+func TestEventThatCarriesACommandDoesNotShowItsHiddenFields(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t), outboxNamed("shop", "card"))
+	s.env.Relay(outbox.RelayConfig{})
+	s.awaitOutbox("shop", func(o client.OutboxInfo) bool { return strings.Contains(o.Source, "-") })
+	as[client.CommandEnqueued](s, s.token, "POST", "/compensation-commands", cardCommand, 201)
+	box := outbox.New(s.env.Pool)
+	err := box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := command.Write(ctx, box, tx, command.Command{Consumer: "bank", Type: "refund", AggregateType: "order", AggregateID: "2", Payload: []byte(cardPayload)})
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var ids []string
+	meshtest.Await(t, "a row for each command", func() bool {
+		return s.env.Pool.QueryRow(t.Context(), `select array(select id::text from mesh.outbox)`).Scan(&ids) == nil && len(ids) == 2
+	})
+	for _, id := range ids {
+		r := s.raw("GET", base+"/events/"+id, "", []string{"Authorization: Bearer " + s.token})
+		if body := string(r.body); !strings.Contains(body, id) || strings.Contains(body, base64.StdEncoding.EncodeToString([]byte(cardPayload))) {
+			t.Errorf("want the event without the command's payload, got %s", r)
+		}
 	}
 }

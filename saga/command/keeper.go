@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
@@ -56,14 +57,16 @@ const (
 
 var errDatabase = errors.New("command: copy to Postgres")
 
-// insertCopy marks its row with the header command-copy, which is stored.
+// insertCopy replaces the copy of an earlier command with the same key, which is older than this command.
 const insertCopy = `
-insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id, max_retries,
+insert into {{schema}}.outbox as o (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id, max_retries,
 	status, published_at, settled_at, command_ended)
 values ($1, '` + BridgeConsumer + `', '` + BridgeType + `', $2, $3, $4, '` + mesh.DefaultContentType + `',
-	jsonb_strip_nulls(jsonb_build_object('command-copy', 'true', '` + tenant.Header + `', nullif($5::text, ''))), $6, $7,
+	jsonb_strip_nulls(jsonb_build_object('` + sibling.CommandCopy + `', 'true', '` + tenant.Header + `', nullif($5::text, ''))), $6, $7,
 	'dispatched', now(), now(), false)
-on conflict do nothing`
+on conflict (id) do update set (aggregate_type, aggregate_id, payload, content_type, headers, trace_id, settled_at, command_ended) =
+	(excluded.aggregate_type, excluded.aggregate_id, excluded.payload, excluded.content_type, excluded.headers, excluded.trace_id, now(), false)
+where o.command_ended and o.headers ? '` + sibling.CommandCopy + `' and o.settled_at < $8`
 
 // Keep copies a command, unless it has ended or has a row. It returns the revision of the command's document, which it
 // changes, or 0 if it has changed nothing. If it fails, Run tries again.
@@ -86,7 +89,8 @@ func (k *keeper) Keep(ctx context.Context, id string) (revision uint64, err erro
 		return 0, fmt.Errorf("command: encode: %w", err)
 	}
 	k.watch(id, false) // first, because the insert may succeed and still return an error
-	_, err = k.db.Exec(ctx, k.schema.SQL(insertCopy), id, cmd.AggregateType, cmd.AggregateID, data, tenant.Of(cmd.Headers), cmd.TraceID, bridgeRetries)
+	_, err = k.db.Exec(ctx, k.schema.SQL(insertCopy), id, cmd.AggregateType, cmd.AggregateID, data, tenant.Of(cmd.Headers), cmd.TraceID, bridgeRetries,
+		cmd.CreatedAt.Add(-clockskew.Processes))
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errDatabase, err)
 	}
@@ -141,10 +145,11 @@ func (k *keeper) Run(ctx context.Context) error {
 			err = k.load(ctx)
 			loaded = err == nil
 		}
-		if err == nil {
+		viewed := !k.view.Freshness().AsOf.IsZero() // before that, every command seems to be gone
+		if err == nil && viewed {
 			err = k.noteEnds(ctx)
 		}
-		if err == nil && time.Since(copiedAt) >= copyInterval && !k.view.Freshness().AsOf.IsZero() {
+		if err == nil && viewed && time.Since(copiedAt) >= copyInterval {
 			copiedAt = time.Now()
 			err = k.copyAll(ctx)
 		}
@@ -159,7 +164,7 @@ func (k *keeper) Run(ctx context.Context) error {
 
 const selectCopies = `
 select id::text, command_ended from {{schema}}.outbox
-where consumer = '` + BridgeConsumer + `' and headers ? 'command-copy' and (not command_ended or command_ended and headers ? 'command-expires')`
+where consumer = '` + BridgeConsumer + `' and headers ? '` + sibling.CommandCopy + `' and (not command_ended or command_ended and headers ? 'command-expires')`
 
 // load finds the copies of unfinished and skipped commands.
 func (k *keeper) load(ctx context.Context) error {
@@ -184,7 +189,7 @@ func (k *keeper) load(ctx context.Context) error {
 const updateCopy = `
 update {{schema}}.outbox
 set command_ended = $2, headers = headers - 'command-expires' || jsonb_strip_nulls(jsonb_build_object('command-expires', nullif($3::text, '')))
-where id = $1 and headers ? 'command-copy'`
+where id = $1 and headers ? '` + sibling.CommandCopy + `'`
 
 func (k *keeper) noteEnds(ctx context.Context) error {
 	k.mu.Lock()

@@ -157,13 +157,13 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 			x.addUnfinished(id, "executor "+c.Consumer)
 			x.noteStored(id, c.CreatedAt)
 		}
-		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
-			return nil
-		}
 		for source := range strings.FieldsSeq(c.Headers[sibling.CommandOutboxes]) { // their rows have the payload too
 			if x.spares(source) {
 				x.otherOutboxes[source] = true
 			}
+		}
+		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
+			return nil
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }
 	})

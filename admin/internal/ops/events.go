@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
@@ -266,7 +267,9 @@ func EventDetailOf(e client.Event, r *outbox.Row) client.EventDetail {
 		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event),
 		State: e.State, Running: e.Running, WaitReason: e.WaitReason, Tenant: e.Tenant, WrittenAt: e.WrittenAt,
 	}
-	d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
+	if r.Headers[sibling.CommandCopy] == "" { // any outbox may hold the copy, and only the command's page hides the fields of all
+		d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
+	}
 	return d
 }
 

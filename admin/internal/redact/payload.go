@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/rawjson"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
@@ -29,6 +30,9 @@ func Payloads(v reflect.Value, fields []string) {
 			Payloads(v.Index(i), fields)
 		}
 	case v.Kind() == reflect.Struct && v.Type().PkgPath() != "time":
+		if consumer := v.FieldByName("Consumer"); consumer.Kind() == reflect.String {
+			fields = fieldsFor(consumer.String(), fields)
+		}
 		for i := range v.NumField() {
 			Payloads(v.Field(i), fields)
 		}
@@ -82,7 +86,15 @@ func ShownPayload(e *mesh.Event, fields []string) []byte {
 	case isLeftOut(e, e.Consumer == "", fields):
 		return nil
 	}
-	return rawjson.Mask(e.Payload, fields)
+	return rawjson.Mask(e.Payload, fieldsFor(e.Consumer, fields))
+}
+
+// fieldsFor also hides a command's payload in the event that carries it, where it is in base64.
+func fieldsFor(consumer string, fields []string) []string {
+	if consumer != action.CommandsConsumer || len(fields) == 0 {
+		return fields
+	}
+	return append(slices.Clip(fields), "payload")
 }
 
 func lists(fields []string, name string) bool {

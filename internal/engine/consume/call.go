@@ -83,7 +83,7 @@ func (d *delivery) call(handlers context.Context) {
 		if earlier := d.repeat.Swap(nil); earlier != nil && err == nil {
 			return d.checkRepeat(ctx, earlier)
 		}
-		if action.IsTaken(err) {
+		if action.IsTaken(err) && d.mayHaveLostID(ctx) {
 			return followUpClash{err}
 		}
 		return err

@@ -30,8 +30,8 @@ func (e *clashError) Error() string {
 	return fmt.Sprintf("an earlier event has had this idempotency key, with another payload: replay this one to run it, or skip it (key %q, event %s)", e.key, e.earlier)
 }
 
-// A followUpClash is the error of a handler that writes under the key of another tenant or aggregate. The handler's keys may
-// be at fault, so the event is still retried, and a deploy heals it.
+// A followUpClash is the error of a handler that writes under the key of another tenant or aggregate, after the event's
+// outbox has lost commits. The handler's keys may be at fault, so the event is still retried, and a deploy heals it.
 type followUpClash struct{ error }
 
 func (e followUpClash) ErrorCode() string { return action.CodeClash }
@@ -39,6 +39,20 @@ func (e followUpClash) Unwrap() error     { return e.error }
 
 func (e followUpClash) Error() string {
 	return e.error.Error() + "; if a failover has handed out an id again, run `jetmesh recover`"
+}
+
+// lostIDsReturnWithin is how long after a loss a sequence may hand out the lost ids.
+const lostIDsReturnWithin = 30 * 24 * time.Hour
+
+// mayHaveLostID reports whether a taken key may be due to a loss. Otherwise it is an ordinary error: a replay with a suffix
+// would repeat what the handler has committed. The bridge of commands commits nothing else.
+func (d *delivery) mayHaveLostID(ctx context.Context) bool {
+	if d.event.Consumer == action.CommandsConsumer || d.runSuffix != "" {
+		return true
+	}
+	rewinds, _ := d.r.pool.rewinds.since(ctx, d.r.pool.marks(), d.startedAt) // after an error, the retry asks again
+	r := rewinds.Outboxes[d.event.Source]
+	return r != nil && d.r.bus.Now().Sub(r.Proven.NoticedAt) < lostIDsReturnWithin
 }
 
 // SetApart implements [sibling.Recall]. Two outboxes may use the same keys every day, but one outbox gives a key to another

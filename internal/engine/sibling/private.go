@@ -16,6 +16,9 @@ var (
 // CommandOutboxes is the entry of a stored command's headers that lists its outboxes. The name is stored.
 const CommandOutboxes = "jetmesh.outboxes"
 
+// CommandCopy is the header of an outbox row that a [CommandKeeper] has made. The name is stored.
+const CommandCopy = "command-copy"
+
 // A CommandKeeper copies compensation commands to an outbox; see saga/command/keeper.go.
 type CommandKeeper interface {
 	Keep(ctx context.Context, id string) (revision uint64, err error)

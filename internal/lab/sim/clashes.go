@@ -194,6 +194,9 @@ func (w *world) place(o *placedOrder) (placed bool) {
 	}
 	check(pgx.BeginFunc(ctx, w.restorable.pool, func(tx pgx.Tx) error {
 		written, err := write(ctx, tx, e)
+		if errors.As(err, new(*outbox.TakenError)) { // a gift and a purchase have one key
+			return nil
+		}
 		if err == nil && !written[0].Existed {
 			o.id = written[0].Row.ID
 		}

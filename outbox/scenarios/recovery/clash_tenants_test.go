@@ -155,6 +155,22 @@ func TestFollowUpUnderAnotherTenantsKeyIsAClash(t *testing.T) {
 	}
 }
 
+// A replay with a suffix would repeat what the handler has committed.
+func TestTakenKeyWithoutALossIsNoClash(t *testing.T) {
+	withFollowUps(t, func(f followUps) {
+		f.start(f.mailer(), mesh.Handle(charged, func(ctx context.Context, _ mesh.Delivery[int]) error {
+			return f.box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error { return f.write(ctx, tx, mail("invoice", "1")) })
+		}))
+		f.placeFor(f.shop, "acme", 1, 10)
+		time.Sleep(5 * time.Second)
+		f.placeFor(f.shop, "bolt", 2, 11)
+		f.runClashes(0)
+		if code := scan[string](f.t, f.shop, `select error_code from mesh.outbox where aggregate_id = '2'`); code != mesh.CodeError {
+			f.t.Errorf("got the code %q, want an ordinary failure", code)
+		}
+	})
+}
+
 func TestCommandUnderALostKeyOfAnotherTenantIsAClash(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		f.execute()
