@@ -182,7 +182,7 @@ func (m *Model) emptyAllRows(ctx context.Context, tx anydriver.Conn, empty func(
 // stopHandlers waits for the running handlers, and keeps others from starting until tx ends.
 func (m *Model) stopHandlers(ctx context.Context, tx anydriver.Conn) error {
 	var hasTurn bool
-	if err := anydriver.QueryRow(ctx, tx, m.Schema.SQL(takeTurn), []any{m.Consumer}, &hasTurn, new(string)); err != nil {
+	if err := anydriver.QueryRow(ctx, tx, m.Schema.SQL(takeTurn), []any{m.Consumer}, &hasTurn); err != nil {
 		return err
 	}
 	if !hasTurn {
