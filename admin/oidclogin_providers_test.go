@@ -129,8 +129,9 @@ func TestClientSecretAloneDoesNotMakeASession(t *testing.T) {
 	t.Parallel()
 	p := provider{idToken: object{"groups": "sre"}}.start(t)
 	env := meshtest.New(t)
-	one, two := serve(t, env, p.configure), serve(t, env, p.configure)
-	stranger := serve(t, meshtest.New(t), p.configure) // has all the settings, but another NATS
+	keyless := func(c *admin.Config) { c.BackupKey = "" }
+	one, two := serve(t, env, p.configure, keyless), serve(t, env, p.configure, keyless)
+	stranger := serve(t, meshtest.New(t), p.configure, keyless) // has all the settings, but another NATS
 	_, session := one.logInAtProvider()
 	_, foreign := stranger.logInAtProvider()
 	for what, c := range map[string]struct {
