@@ -18,6 +18,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/action"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -79,6 +80,7 @@ func sendBare(ctx context.Context, client *http.Client, url string, e *mesh.Even
 		{"User-Agent", "bench"}, {"Content-Type", mesh.DefaultContentType}, {webhook.HeaderEventID, e.ID}, {"Webhook-Event-Type", e.Type},
 		{"Webhook-Aggregate-Type", e.AggregateType}, {"Webhook-Aggregate-Id", e.AggregateID}, {"Webhook-Trace-Id", e.TraceID},
 		{webhook.HeaderTimestamp, strconv.FormatInt(now, 10)}, {"Webhook-Content-Sha256", hex.EncodeToString(hash[:])}, {webhook.HeaderSignature, signature},
+		{"Webhook-Idempotency-Key", action.WebhookKey(e)},
 	} {
 		req.Header.Set(h[0], h[1])
 	}

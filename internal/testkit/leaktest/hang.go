@@ -102,6 +102,9 @@ func (g stack) blockedTest() (test string) {
 		if strings.HasPrefix(name, "os/exec.(*Cmd).Run") {
 			return ""
 		}
+		if strings.HasPrefix(name, "sync.(*Once).") && test == "" {
+			return "" // another test runs the function, such as a build
+		}
 		if strings.HasPrefix(name, "testing.") {
 			if test == "" {
 				return "" // waiting for its turn or its subtests

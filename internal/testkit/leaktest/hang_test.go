@@ -37,6 +37,7 @@ func TestTestThatWaitsForItsTurnDoesNotHang(t *testing.T) {
 		"testing.(*T).Run()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                   "",
 		"testing.tRunner.func1()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                                                  "",
 		"sync.(*WaitGroup).Wait()\n\tx.go:1\nMODULE/mesh_test.TestA.func2()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":       "MODULE/mesh_test.TestA.func2()",
+		"sync.(*Once).doSlow()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                "",
 		"os/exec.(*Cmd).Run()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                 "",
 		"sync.(*WaitGroup).Wait()\n\tx.go:1\nMODULE/mesh.(*Mesh).Run()\n\tx.go:1\ncreated by MODULE/mesh_test.TestA\n\tx": "",
 	} {

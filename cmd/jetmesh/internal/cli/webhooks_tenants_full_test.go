@@ -32,7 +32,7 @@ func TestFirstEndpointAsksForATenantAndGetsWhatItMissed(t *testing.T) {
 		t.Helper()
 		meshtest.Await(t, line[0]+" to say "+want, func() bool {
 			_, out, _ := runCommand(t, line...)
-			return strings.Contains(out, want)
+			return strings.Contains(strings.Join(strings.Fields(out), " "), want) // lines are wrapped
 		})
 	}
 	says("missed tenants' events since", "webhooks", "show", id)

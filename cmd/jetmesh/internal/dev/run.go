@@ -52,8 +52,8 @@ func (d *dev) runComponents(ctx context.Context) error {
 	if err == nil {
 		own := &branch{pool: d.pool, schema: outbox.Schema(d.Schema), relay: d.relay, sagaRelay: d.sagaRelay}
 		for _, b := range append([]*branch{own}, d.branches...) {
-			part(&relay, relaying, b.outlastingDrops(b.relay.Run, d.log))
-			part(&relay, relaying, b.outlastingDrops(b.sagaRelay.Run, zerolog.Nop())) // one warning is enough
+			part(&relay, relaying, b.outlastingDrops(b.relay.Run, zerolog.Nop())) // it warns for itself
+			part(&relay, relaying, b.outlastingDrops(b.sagaRelay.Run, d.log))
 		}
 		err = d.awaitRelay(ctx)
 	}
