@@ -68,8 +68,13 @@ func (r *run) record(ctx context.Context, tx pgx.Tx, cause error) error {
 		return err
 	}
 	// The lock keeps a relay from claiming the saga before it has all its steps.
-	if _, err := tx.Exec(ctx, sql(`select from {{schema}}.saga where id = $1::uuid for update`), h.ID); err != nil {
+	var outcome string
+	var epoch int64
+	if err := tx.QueryRow(ctx, sql(`select outcome, epoch from {{schema}}.saga where id = $1::uuid for update`), h.ID).Scan(&outcome, &epoch); err != nil {
 		return err
+	}
+	if r.isAnothers(outcome, epoch) {
+		return ErrInProgress // only if the repeat fails are the steps that it lacks to be undone
 	}
 	if _, err := tx.Exec(ctx, sql(reopenSaga), h.ID, h.Owner, h.Epoch); err != nil {
 		return err

@@ -15,6 +15,11 @@ const (
 	purgeBatchSize = 1000
 )
 
+// mayHavePurged reports whether a saga of this age may be gone.
+func (r *Relay) mayHavePurged(age time.Duration) bool {
+	return r.cfg.Retention >= 0 && age >= r.cfg.Retention
+}
+
 // purgeLoop periodically deletes old sagas.
 func (r *Relay) purgeLoop(ctx context.Context) {
 	for ctx.Err() == nil {

@@ -140,7 +140,7 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	switch {
 	case first == nil:
 		return false, err
-	case first.id != r.header.ID:
+	case first.id != r.header.ID, errors.Is(err, ErrInProgress):
 		return true, r.repeat(first)
 	case r.inDoubt:
 		return false, nil
@@ -244,15 +244,15 @@ func (s *storedRequest) fillResult(result any) error {
 
 const beginRequest = `
 with h as (
-	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result, request_digest)
-	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $8::json, $9) on conflict do nothing returning id
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result, request_digest, epoch)
+	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $8::json, $9, $10) on conflict do nothing returning id
 )`
 
 // beginRequest replaces sagaLog.Begin for a saga with a Work.ID. It returns ErrInProgress if the ID is taken.
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
 	err := r.x.store.insertStep(ctx, "begin a saga", first, beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.ownScope(),
-		nullIfEmpty(h.undoState), r.request.digest)
+		nullIfEmpty(h.undoState), r.request.digest, h.Epoch)
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
 	}
@@ -316,7 +316,8 @@ func (r *run) storeFailure(ctx context.Context, cause error) error {
 	result, err := encode(f)
 	if err == nil {
 		_, err = r.x.store.db.Exec(ctx, r.x.store.schema.SQL(`
-			update {{schema}}.saga set result = $2::json where id = $1::uuid and outcome = 'running'`), r.header.ID, nullableJSON(result))
+			update {{schema}}.saga set result = $2::json where id = $1::uuid and outcome = 'running' and epoch = $3`),
+			r.header.ID, nullableJSON(result), r.header.Epoch)
 	}
 	return err
 }

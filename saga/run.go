@@ -164,7 +164,7 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	var traced mesh.Event
 	traced.Trace(ctx)
 	r.header = sagaHeader{
-		sagaRef: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
+		sagaRef: r.newRef(ctx, id), Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
 	travel.List(r.x.cfg.ContextHeaders).Fill(ctx, &traced)

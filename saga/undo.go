@@ -16,7 +16,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	if r.x.log == nil && r.inDoubt {
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
 	}
-	if r.loggedSteps == 0 && r.x.log == nil {
+	if r.loggedSteps == 0 && (r.x.log == nil || errors.Is(cause, ErrInProgress)) {
 		return cause
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.RollbackTimeout)
@@ -34,6 +34,8 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		return cause // no action was called, so there is nothing to undo
 	case err != nil:
 		return r.compensationError(cause, err)
+	case r.isAnothers(decided.Outcome, decided.Epoch):
+		return fmt.Errorf("%w (saga %s)", ErrInProgress, r.header.ID)
 	case decided.Outcome == OutcomeCommitted && !r.inDoubt:
 		return fmt.Errorf("saga %s has committed, but its events may be missing: Save or the Transactor committed a transaction that failed: %w", r.header.ID, cause)
 	case decided.Outcome == OutcomeCommitted:

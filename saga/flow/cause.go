@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/lastingid"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -21,8 +21,8 @@ type callingFlowKey struct{}
 // has had that one.
 func newID(ctx context.Context, tx flowstore.Tx, f *flowstate.Flow, opening flowstore.Opening) (string, error) {
 	cause, at := lastingCause(ctx, f.AggregateID, opening.Now)
-	if flowstate.CanDerive(at, opening.Now) && opening.MayReadKept {
-		id := flowstate.DeriveID(f.Definition, f.AggregateID, cause, at)
+	if lastingid.CanDerive(at, opening.Now) && opening.MayReadKept {
+		id := lastingid.Derive(f.Definition, f.AggregateID, cause, at)
 		if used, err := tx.IDUsed(ctx, id); err != nil || !used {
 			return id, err
 		}
@@ -30,27 +30,18 @@ func newID(ctx context.Context, tx flowstore.Tx, f *flowstate.Flow, opening flow
 	return uuid.Must(uuid.NewV7()).String(), nil
 }
 
-// lastingCause names what makes a handler start a flow, in a way that a restore does not change. at is zero outside a handler.
+// lastingCause is [lastingid.Cause], or the flow that starts another.
 func lastingCause(ctx context.Context, aggregateID string, now time.Time) (cause string, at time.Time) {
 	if former, ok := ctx.Value(callingFlowKey{}).(*flowstate.Flow); ok { // another message may end it the second time
-		return former.ID, flowstate.TimeOfID(former.ID)
+		return former.ID, lastingid.TimeOf(former.ID)
 	}
-	origin, inHandler := lineage.OriginOf(ctx, aggregateID)
-	if key := lineage.Header(ctx, flowstate.HeaderKey); inHandler && key != "" { // a flow repeats a request in a new event
-		asker, _, _ := strings.Cut(key, "/")
-		return key + " " + lineage.Header(ctx, flowstate.HeaderOp), flowstate.TimeOfID(asker)
-	}
-	// The id comes first, because a debounced or rescheduled event can have another Time after a restore.
-	if at := flowstate.TimeOfID(origin.ID); flowstate.CanDerive(at, now) {
-		return origin.ID, at
-	}
-	return origin.ID, origin.Time
+	return lastingid.Cause(ctx, aggregateID, now)
 }
 
 // replaceLost starts a flow in place of the placeholder that has its UUID, if there is one. After a restore, the answers to
 // a flow's former requests can come before the event that starts the flow again.
 func replaceLost(ctx context.Context, tx flowstore.Tx, def *flowstate.Definition, f flowstate.Flow, now time.Time) (inserted bool, err error) {
-	if flowstate.DerivableUntil(f.ID).IsZero() {
+	if lastingid.DerivableUntil(f.ID).IsZero() {
 		return false, nil
 	}
 	lost, err := tx.RemoveLost(ctx, &f)

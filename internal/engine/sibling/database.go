@@ -68,7 +68,8 @@ const InboxHeader = "Mesh-Inbox"
 // The engine knows this much of flows.
 const (
 	FlowKeyHeader      = "flow-key" // marks their requests, undos and answers
-	FlowConsumerPrefix = "flow-"    // begins the consumer of a runner
+	FlowOpHeader       = "flow-op"
+	FlowConsumerPrefix = "flow-" // begins the consumer of a runner
 	FlowTimerType      = "flow.timer"
 )
 

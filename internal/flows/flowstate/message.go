@@ -23,7 +23,7 @@ const (
 	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
 
 	HeaderKey     = sibling.FlowKeyHeader // also in replies
-	HeaderOp      = "flow-op"
+	HeaderOp      = sibling.FlowOpHeader
 	HeaderReplyTo = "flow-reply-to"
 	HeaderExpires = "flow-expires"
 	HeaderRepeat  = "flow-repeat" // marks a repeated answer, which reports no new effect

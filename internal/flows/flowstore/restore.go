@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/lastingid"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
 )
@@ -47,7 +48,7 @@ func (tx Tx) Restored(ctx context.Context, id string) (bool, error) {
 }
 
 func precedesRestore(id string, restoredMicros int64) bool {
-	return restoredMicros > 0 && flowstate.TimeOfID(id).Before(time.UnixMicro(restoredMicros).Add(clockskew.Servers))
+	return restoredMicros > 0 && lastingid.TimeOf(id).Before(time.UnixMicro(restoredMicros).Add(clockskew.Servers))
 }
 
 // selectIDUsed also looks for the flow itself, whose purge may commit before the new flow is inserted.
@@ -63,7 +64,7 @@ func (tx Tx) IDUsed(ctx context.Context, id string) (used bool, err error) {
 
 // noteIfDerivable must accompany a flow's purge, so that no other flow gets its keys.
 func (tx Tx) noteIfDerivable(ctx context.Context, purged Row) error {
-	until := flowstate.DerivableUntil(purged.ID)
+	until := lastingid.DerivableUntil(purged.ID)
 	if !purged.Now.Before(until) {
 		return nil
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/engine/lastingid"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
@@ -305,7 +305,7 @@ func (d *depot) storeWork(r release) (asked map[string]any) {
 		meshtest.Await(d.t, "a request to "+name, func() bool { return d.receiver.hasRefused(name) })
 	}
 	for id, want := range map[string]bool{"random": false, "derived": true} {
-		if isDerived := !flowstate.DerivableUntil(d.column(`select id::text from mesh.flow where aggregate_id = '` + id + `'`)[0]).IsZero(); isDerived != want {
+		if isDerived := !lastingid.DerivableUntil(d.column(`select id::text from mesh.flow where aggregate_id = '` + id + `'`)[0]).IsZero(); isDerived != want {
 			d.t.Errorf("the id of the flow %s is derived: %v", id, isDerived)
 		}
 	}
