@@ -51,7 +51,7 @@ func describedMesh(t *testing.T) *operatedMesh {
 	}
 	meshtest.Await(t, "the writer and the shapes in the export", func() bool {
 		code, out, _ := runCommand(t, "contracts", "export")
-		return code == exitOK && strings.Contains(out, "shop.send") && strings.Contains(out, `"cents"`) &&
+		return code == exitOK && !strings.Contains(out, "x-incomplete") && strings.Contains(out, "shop.send") && strings.Contains(out, `"cents"`) &&
 			strings.Contains(out, "schemas/order.placed/definitions") && strings.Contains(out, "schemas/order.audited/definitions")
 	})
 	return o
@@ -81,7 +81,11 @@ func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 		{"contracts export --service shop " + clitest.SettingsFile(t, string(file.Encode())), "Unread", "shop.send.order.new shop.send.order.placed"},
 		{"webhooks types asyncapi", "date-time", "sendWebhook"},
 	} {
-		out := o.expect(exitOK, c.text, "", c.command)
+		var out string
+		meshtest.Await(t, "an export for which the outbox has answered in time", func() bool {
+			out = o.expect(exitOK, c.text, "", c.command)
+			return !strings.Contains(out, "x-incomplete")
+		})
 		var document struct{ Operations map[string]any }
 		err := json.Unmarshal([]byte(out), &document)
 		if got := strings.Join(slices.Sorted(maps.Keys(document.Operations)), " "); err != nil || got != c.operations {

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/admin"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -15,7 +18,8 @@ import (
 
 func TestFirstEndpointAsksForATenantAndGetsWhatItMissed(t *testing.T) {
 	t.Parallel()
-	o := operatedWithHooks(t)
+	server, nc := natstest.Start(t)
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
 	o.Relay(outbox.RelayConfig{})
 	runner := must(endpoints.NewRunner(endpoints.RunnerConfig{Conn: o.NC, Mesh: mesh.Config{Logger: o.Log}, Client: reachesLoopback}))(t)
 	o.Run("runner of endpoints", runner.Run)
@@ -37,7 +41,7 @@ func TestFirstEndpointAsksForATenantAndGetsWhatItMissed(t *testing.T) {
 	}
 	says("missed tenants' events since", "webhooks", "show", id)
 	says("nobody has chosen", "overview")
-	says("nobody has chosen", "doctor", "--timeout", "1m", "--nats-url", o.NC.ConnectedUrl(), "--database-url", o.Pool.Config().ConnString())
+	says("nobody has chosen", "doctor", "--timeout", "1m", "--nats-url", server.URL(), "--database-url", o.Pool.Config().ConnString())
 
 	o.expect(exitUsage, "", "not both", "webhooks update acme --tenant acme --all-tenants")
 	o.expect(exitOK, "was updated", "--missed", "webhooks update acme --tenant acme")
