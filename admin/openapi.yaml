@@ -5292,6 +5292,8 @@ components:
         targetName: {type: string, description: 'the target in words, such as an event''s type and aggregate; absent if unknown, or if the token may not view the target'}
         dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or one whose entry has the status 200'}
         eventId: {type: string, description: 'of the event that was replayed or sent again, where target is another thing'}
+        movedFrom: {type: string, format: date-time, description: 'of a rescheduled event: when it was due before'}
+        movedTo: {type: string, format: date-time, description: 'and when it is due afterwards'}
         outbox: {type: string, description: name of the outbox in which an admin server or command acted}
         outcome: {type: string, enum: [ok, refused, failed]}
         status: {type: integer, description: of the HTTP answer}

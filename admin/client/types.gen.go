@@ -1112,6 +1112,12 @@ type AuditEntry struct {
 	// Late a login or logout that was stored after an outage: at is out of order
 	Late bool `json:"late,omitempty,omitzero"`
 
+	// MovedFrom of a rescheduled event: when it was due before
+	MovedFrom time.Time `json:"movedFrom,omitempty,omitzero"`
+
+	// MovedTo and when it is due afterwards
+	MovedTo time.Time `json:"movedTo,omitempty,omitzero"`
+
 	// Outbox name of the outbox in which an admin server or command acted
 	Outbox     string            `json:"outbox,omitempty,omitzero"`
 	Outcome    AuditEntryOutcome `json:"outcome"`

@@ -75,8 +75,7 @@ function Begin(): JSX.Element | null {
 }
 
 export function App(): JSX.Element {
-  const out = loggedOut.value;
-  if (out) return hostLogin.value ? <HostLogin url={hostLogin.value} /> : <Login />;
+  if (loggedOut.value) return hostLogin.value ? <HostLogin url={hostLogin.value} /> : <Login />;
   if (!me.value) return <Begin />;
   const page = pages[place.value.path[0] ?? ''];
   return <Frame>{page ? page(place.value.path[1]) : <NoPage />}</Frame>;

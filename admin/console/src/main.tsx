@@ -10,11 +10,13 @@ import { App } from './app';
 import { listenToKeys } from './keys';
 import { revealOverrides } from './parts/unseen';
 import { followLinks } from './router';
+import { followSession } from './session';
 import { startTheme } from './theme';
 
 startTheme();
 keepPayloads();
 revealOverrides();
 followLinks();
+followSession();
 listenToKeys();
 render(<App />, document.body);

@@ -1,6 +1,8 @@
-import { signal } from '@preact/signals';
+import { effect, signal } from '@preact/signals';
 
-import { api, ask, hostLogin, inOutbox, loggedOut, type Schemas } from './api/client';
+import { api, ask, hostLogin, inOutbox, loggedOut, Problem, type Schemas } from './api/client';
+import { say } from './frame/toast';
+import { root } from './router';
 
 /** Who uses this console; undefined until the server has said it. */
 export const me = signal<Schemas['Me'] | undefined>(undefined);
@@ -36,19 +38,48 @@ export function caller(): string {
   return me.value?.person ? 'Your account' : 'Your token';
 }
 
-export async function load(signal: AbortSignal): Promise<void> {
-  me.value = await ask(api.GET('/api/v1/admin/outbox/me', { signal, ...inOutbox('') }));
-  if (hostOwnsSession()) hostLogin.value ??= 'none';
-  if (location.hash.startsWith('#login=')) history.replaceState(history.state, '', location.pathname + location.search);
-  loggedOut.value = false;
+/** Where the browser keeps the user's last searches. */
+export const findsKey = `jetmesh.finds ${root}`;
+
+/** Where it notes whose session it has. Tabs share the cookie, and learn from this note that it has changed. */
+const userKey = `jetmesh.user ${root}`;
+
+function forgetUser(): void {
+  localStorage.removeItem(findsKey);
+  localStorage.removeItem(userKey);
 }
 
-/** Changes the token for a cookie that scripts cannot read. */
+/** A session ends with a logout or a 401, in this tab or in another. */
+export function followSession(): void {
+  effect(() => {
+    if (loggedOut.value) forgetUser();
+  });
+  addEventListener('storage', (e) => {
+    if (e.key === userKey && me.peek() && !loggedOut.peek()) location.reload();
+  });
+}
+
+export async function load(signal: AbortSignal): Promise<void> {
+  const found = await ask(api.GET('/api/v1/admin/outbox/me', { signal, ...inOutbox('') }));
+  const user = JSON.stringify([found.name, found.permissions]);
+  if (localStorage.getItem(userKey) !== user) {
+    localStorage.removeItem(findsKey);
+    localStorage.setItem(userKey, user);
+  }
+  me.value = found;
+  if (hostOwnsSession()) hostLogin.value ??= 'none';
+  if (location.hash.startsWith('#login=')) history.replaceState(history.state, '', location.pathname + location.search);
+}
+
+/**
+ * Changes the token for a cookie that scripts cannot read. Every session begins in a new document, so it inherits no dialog,
+ * message, cache or request of the last one.
+ */
 export async function logIn(token: string): Promise<void> {
   const headers = { Authorization: `Bearer ${token.trim()}` };
   // The server chooses the cookie's path by the page's address, which a proxy hides.
-  me.value = await ask(api.POST('/api/v1/admin/outbox/session', { headers, referrer: location.origin + location.pathname, referrerPolicy: 'same-origin', ...inOutbox('') }));
-  loggedOut.value = false;
+  await ask(api.POST('/api/v1/admin/outbox/session', { headers, referrer: location.origin + location.pathname, referrerPolicy: 'same-origin', ...inOutbox('') }));
+  location.reload();
 }
 
 /** The server knows when its own sessions expire, but not when a host's or a proxy's do. */
@@ -63,10 +94,16 @@ export function canLogOut(): boolean {
 
 export async function logOut(): Promise<void> {
   if (me.value?.logoutUrl) {
+    // Not earlier: the other tabs would reload while the host's session still lasts. And Back may restore this document.
+    addEventListener('pagehide', () => (loggedOut.value = true));
     location.assign(me.value.logoutUrl);
     return;
   }
-  await ask(api.DELETE('/api/v1/admin/outbox/session', inOutbox('')));
-  me.value = undefined;
-  loggedOut.value = true;
+  try {
+    await ask(api.DELETE('/api/v1/admin/outbox/session', inOutbox('')));
+    loggedOut.value = true;
+  } catch (e) {
+    if (!(e instanceof Problem)) throw e;
+    say({ text: `You are still logged in. ${e.message}`, bad: true, then: { word: 'Try again', go: () => void logOut() } });
+  }
 }

@@ -102,3 +102,8 @@ export function full(iso: string | number): string {
   const local = new Date(at.getTime() - at.getTimezoneOffset() * minute);
   return local.toISOString().slice(0, 19).replace('T', ' ') + ' local time';
 }
+
+/** Puts the times in a sentence of the server into the chosen zone. A flag's value stays, since it is to be copied. */
+export function withTimes(text: string): string {
+  return text.replace(/(?<!--[\w-]+[ =]|\S)\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (iso) => (Number.isNaN(Date.parse(iso)) ? iso : full(iso)));
+}

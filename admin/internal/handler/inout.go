@@ -26,7 +26,11 @@ type Out struct {
 	Cookie         *fiber.Cookie
 	Body           any
 	Incomplete     bool // an outbox has not done its part of the action, so a repeat must ask it again
+	Moved          Move // for the audit log
 }
+
+// A Move is the change of a scheduled event's time.
+type Move struct{ From, To time.Time }
 
 // TimeLeft returns the time until a request's deadline. It returns a minute if there is none.
 func TimeLeft(ctx context.Context) time.Duration {

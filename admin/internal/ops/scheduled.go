@@ -39,11 +39,12 @@ func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.M
 	if err != nil {
 		return handler.Out{}, err
 	}
-	e.NotBefore = r.Body.NotBefore.UTC()
+	move := handler.Move{From: e.NotBefore.UTC(), To: r.Body.NotBefore.UTC()}
+	e.NotBefore = move.To
 	if e.EventType == flowstate.TypeTimer {
-		return handler.Out{Body: e}, s.Flows().MoveTimer(ctx, e.AggregateId, e.Id, e.NotBefore)
+		return handler.Out{Body: e, Moved: move}, s.Flows().MoveTimer(ctx, e.AggregateId, e.Id, e.NotBefore)
 	}
-	return handler.Out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
+	return handler.Out{Body: e, Moved: move}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
 }
 
 // CancelScheduledEvent deletes a scheduled event.

@@ -32,7 +32,7 @@ func (x *exchange) auditEntry(outcome string, status int, code string) client.Au
 	e := client.AuditEntry{
 		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.ID,
 		Permission: x.op.Permission, Outcome: client.AuditEntryOutcome(outcome), Status: status, Code: code, RequestId: x.requestID,
-		Outbox: x.s.deps.Outbox.DisplayName(),
+		Outbox: x.s.deps.Outbox.DisplayName(), MovedFrom: x.moved.From, MovedTo: x.moved.To,
 	}
 	for _, value := range x.pathValues { // a path has at most one parameter
 		if text, err := url.PathUnescape(value); err == nil {

@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
@@ -39,6 +40,7 @@ type exchange struct {
 	reserved      int64           // bytes that this request holds of bodyBudget
 	outbox        bucket.OutboxID // set if the operation uses the outbox's tables and has an Idempotency-Key
 	incomplete    bool            // an outbox has not done its part of the action
+	moved         handler.Move
 }
 
 // serve handles every API request. It applies the concurrency limit and the timeout, recovers panics, and records
@@ -187,6 +189,7 @@ func (x *exchange) perform(ctx context.Context) error {
 		return x.fail(problem.Of(err))
 	}
 	x.incomplete = done.Incomplete
+	x.moved = done.Moved
 	done.Body = x.actor.Redact(done.Body)
 	return x.write(done)
 }

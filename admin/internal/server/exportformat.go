@@ -21,7 +21,8 @@ var (
 		"retryCount", "errorCode", "errorMessage", "diedAt"}
 	groupColumns = []string{"fingerprint", "status", "consumer", "subscription", "eventType", "aggregateType", "errorCode", "error", "total", "retryable", "exhausted",
 		"firstSeenAt", "lastSeenAt", "nextRetryAt", "sampleId", "sampleError", "variants"}
-	auditColumns = []string{"seq", "at", "actor", "action", "target", "targetName", "outcome", "code", "reason", "dryRun", "eventId", "count", "remote", "tokenId", "outbox", "requestId", "traceId"}
+	auditColumns = []string{"seq", "at", "actor", "action", "target", "targetName", "outcome", "code", "reason", "dryRun", "eventId", "count", "remote", "tokenId", "outbox", "requestId", "traceId",
+		"movedFrom", "movedTo"}
 )
 
 // An exportFormat writes the items of a list, which are structs of package client.

@@ -12,8 +12,6 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
-	"golang.org/x/text/language"
-	"golang.org/x/text/message"
 
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
@@ -198,8 +196,6 @@ func (c *fieldErrors) validate(schema *jsonschema.Schema, value any, at string) 
 	c.explain(wrong, at)
 }
 
-var englishPrinter = message.NewPrinter(language.English)
-
 func (c *fieldErrors) explain(e *jsonschema.ValidationError, at string) {
 	field := func(more ...string) string {
 		parts := append(slices.Clone(e.InstanceLocation), more...)
@@ -226,14 +222,8 @@ func (c *fieldErrors) explain(e *jsonschema.ValidationError, at string) {
 		for _, cause := range e.Causes {
 			c.explain(cause, at)
 		}
-	case *kind.Pattern:
-		c.add(field(), "must match %s", k.Want)
-	case *kind.MinProperties:
-		c.add(field(), "must name something")
-	case *kind.Format:
-		c.add(field(), "%v", k.Err)
 	default:
-		c.add(field(), "%s", e.ErrorKind.LocalizedString(englishPrinter))
+		c.add(field(), "%s", ruleOf(k))
 	}
 }
 

@@ -133,7 +133,8 @@ func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
-	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st, s.repeatedEndpoint(ctx, &e)...)}, nil
+	warnings := slices.Concat(s.missedTopics(ctx, &e, nil), s.repeatedEndpoint(ctx, &e))
+	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st, warnings...)}, nil
 }
 
 // GetWebhookEndpoint returns one created or configured endpoint.
@@ -183,7 +184,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	warnings := slices.Concat(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old), s.remainingPause(&e, &old, &st))
+	warnings := slices.Concat(droppedByPut(r.Body, &old), s.missedTopics(ctx, &e, old.Types), s.widenedBacklog(ctx, &e, &old), s.remainingPause(&e, &old, &st))
 	if old.Undecided() && !e.Undecided() && !st.Unsent.TenantsSince.IsZero() {
 		st.Unsent.ChosenAt = e.UpdatedAt
 		warnings = append(warnings, "the endpoint has missed tenants' events: to send them, run `jetmesh webhooks resend "+e.ID+" --missed`")

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -29,6 +31,25 @@ func (s *Handlers) repeatedEndpoint(ctx context.Context, e *endpoints.Endpoint) 
 		}
 	}
 	return nil
+}
+
+// missedTopics warns if a newly named type is published, but not copied for any consumer of e. The same type may be
+// written too, so this is no reason to refuse. An owner can still subscribe.
+func (s *Handlers) missedTopics(ctx context.Context, e *endpoints.Endpoint, typesBefore []string) []string {
+	added := slices.DeleteFunc(slices.Clone(e.Types), func(t string) bool { return t == "*" || slices.Contains(typesBefore, t) })
+	if len(added) == 0 || e.TakesTopics() || e.Owner || !access.ActorOf(ctx).May(access.ViewSubscriptions) {
+		return nil
+	}
+	m, err := topicwatch.ReadMesh(ctx, s.Mesh)
+	if err != nil { // e is stored, so an error must not fail the request
+		return nil
+	}
+	missed := slices.DeleteFunc(m.NotCopiedFor(e.Consumers), func(topic string) bool { return !webhook.MatchesType(added, topic) })
+	if len(missed) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the endpoint gets no published events of %s, only those that are written for %s: to get them, create an endpoint for topics (--topic)",
+		strings.Join(missed, ", "), strings.Join(e.Consumers, ", "))}
 }
 
 // remainingPause warns if a new URL must wait out the pause that the old one asked for.

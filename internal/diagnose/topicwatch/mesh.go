@@ -82,6 +82,21 @@ func (m *Mesh) Unheard() []string {
 	return slices.Sorted(maps.Keys(types))
 }
 
+// NotCopiedFor returns the sorted types that are published or have a subscriber, and to which none of the consumers
+// subscribes.
+func (m *Mesh) NotCopiedFor(consumers []string) []string {
+	types := m.Unheard()
+	var copied []string
+	for _, s := range m.Subscribers {
+		types = append(types, s.Active()...)
+		if slices.Contains(consumers, s.Consumer) {
+			copied = append(copied, s.Active()...)
+		}
+	}
+	slices.Sort(types)
+	return slices.DeleteFunc(slices.Compact(types), func(t string) bool { return slices.Contains(copied, t) })
+}
+
 // AwaitingEmptying returns those of the consumers whose rebuilds wait for a resume. m may be nil.
 func (m *Mesh) AwaitingEmptying(consumers []string) (waiting []string) {
 	if m == nil {

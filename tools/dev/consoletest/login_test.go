@@ -49,7 +49,7 @@ func (c *company) serve() *server {
 		cfg.ConsoleURL = c.console
 		cfg.Logger = c.env.Log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) { c.logged.Store(message, nil) }))
 		cfg.OIDC = admin.OIDC{Issuer: c.provider.issuer, ClientID: "jetmesh", ClientSecret: clientSecret, GroupsClaim: "company.teams"}
-		cfg.Groups = map[string][]string{"sre": {"operator"}, "dev": {"viewer"}}
+		cfg.Groups = map[string][]string{"sre": {"operator"}, "dev": {"viewer"}, "mail-team": {"operator@mail"}, "sms-readers": {"viewer@sms"}}
 	})
 }
 

@@ -29,6 +29,8 @@ func groupsOf(user string) []string {
 		return append(groups, "sre")
 	case "bob":
 		return []string{"dev"}
+	case "mia":
+		return []string{"sales", "mail-team", "sms-readers"}
 	}
 	return []string{"sales"}
 }

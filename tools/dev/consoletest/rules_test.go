@@ -17,28 +17,20 @@ func TestRuleFormWarnsAndKeepsAHiddenKey(t *testing.T) {
 	env := meshtest.New(t)
 	base := serve(t, env).base
 	b := newTab(t, base, phone)
-	fill := func(label, value string) {
-		b.sees(label)
-		eval[bool](b, `((label, value) => {
-			const control = [...document.querySelectorAll('label')].find((l) => l.textContent === label).control;
-			control.value = value;
-			return ['input', 'change'].every((type) => control.dispatchEvent(new Event(type, { bubbles: true })));
-		})(%s, %s)`, label, value)
-	}
 	b.open("/notifications")
 	b.press("Create a rule")
-	fill("Subscriber", "biling")
-	fill("Channel", "pagerduty")
-	fill("Destination", base+"/v2/enqueue")
-	fill("Integration key", "short")
+	b.fill("Subscriber", "biling")
+	b.fill("Channel", "pagerduty")
+	b.fill("Destination", base+"/v2/enqueue")
+	b.fill("Integration key", "short")
 	b.press("Create rule")
 	b.sees("32 letters and digits")
-	fill("Integration key", key)
+	b.fill("Integration key", key)
 	b.press("Create rule")
 	b.sees(`has the subscriber "biling"`)
 	b.sees("PagerDuty gets one alert per incident")
 	b.press("Edit…")
-	fill("Name", "Night")
+	b.fill("Name", "Night")
 	b.press("Save changes")
 	b.sees("Saved Night")
 

@@ -116,7 +116,7 @@ func TestEndpointFormOffersTopics(t *testing.T) {
 	b.open("/webhooks")
 	b.press("New endpoint")
 	b.run(chromedp.WaitVisible(chromedp.CSS("dialog[open] select")))
-	b.keys("acme\thttp://127.0.0.1:1/in\tP")
+	b.keys("acme\thttp://127.0.0.1:1/in") // the form begins with topics
 	b.confirm("Create endpoint")
 	b.sees("Must name each published type")
 	b.keys("view")

@@ -7,11 +7,12 @@ import { refusal } from '../frame/status';
 import { say } from '../frame/toast';
 import { newKey } from '../key';
 import { sentenceOf } from '../pages/audit-words';
+import { Merged } from '../parts/draft';
 import { Icon, type IconName } from '../parts/icon';
 import { Bar } from '../parts/states';
 import { Ago } from '../parts/when';
 import { caller, maySome, mayFor, ofTeam } from '../session';
-import { doing, stateWord } from '../words';
+import { capital, doing, stateWord } from '../words';
 
 /** What a person is about to do to one record. */
 export interface Deed {
@@ -94,18 +95,26 @@ function Act({ deed }: { deed: Deed }): JSX.Element {
   );
 }
 
-/** Why the server did not do it. */
-export function Refused({ problem }: { problem: Problem }): JSX.Element {
+/** Why the server did not do it. marked names the fields that show their own errors. */
+export function Refused({ problem, marked }: { problem: Problem; marked?: ReadonlySet<string> }): JSX.Element {
   return (
     <div role="alert">
       <Bar kind="is-bad" shape="dead">
-        {problem.status === 412 ? 'Nothing was done, because the record has changed.' : problem.message.replace(/; the last action on it was .*/s, '.')}
+        {reasonOf(problem, marked)}
         {problem.currentStatus && ` Current status: ${stateWord(problem.currentStatus)}.`}
         {problem.lastAction && <> Last action, <Ago at={problem.lastAction.at} /> ago: {sentenceOf(problem.lastAction)}.</>}
-        {problem.fields.map((f) => <span key={f.field}> <code>{f.field}</code>: {f.detail}.</span>)}
       </Bar>
     </div>
   );
+}
+
+function reasonOf(problem: Problem, marked: ReadonlySet<string> | undefined): string {
+  const unmarked = problem.fields.filter((f) => !marked?.has(f.field)).map((f) => `${capital(f.field)} ${f.detail}.`);
+  if (problem instanceof Merged) return [problem.message, ...unmarked].join(' ');
+  if (problem.status === 412) return 'Nothing was done, because the record has changed.';
+  // With fields, the message only repeats the first of them.
+  if (problem.fields.length > 0) return unmarked.join(' ') || 'Fix the highlighted fields.';
+  return problem.message.replace(/; the last action on it was .*/s, '.');
 }
 
 interface ButtonProps {

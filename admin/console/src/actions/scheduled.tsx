@@ -1,5 +1,8 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+
 import { api, ask, type Schemas } from '../api/client';
-import { exactNow, full, zone } from '../time';
+import { exactNow, full, now, zone } from '../time';
 import { act } from './act';
 import { eventName } from './records';
 
@@ -11,19 +14,34 @@ function move(e: Event, notBefore: Date, { reason, key }: { reason: string | und
   }));
 }
 
-export function moveScheduled(e: Event, after: () => void): void {
+/** A due time. One that has passed must be confirmed, since sending cannot be undone. */
+function Due({ first, change }: { first: string; change: (at: Date) => void }): JSX.Element {
   const utc = zone.peek() === 'utc';
-  let time = full(e.notBefore ?? e.createdAt).slice(0, 19).replace(' ', 'T');
-  act({
-    title: `Reschedule ${eventName(e)}?`, button: 'Reschedule', text: 'A time in the past sends the event at once.',
-    fields: (
+  const dateOf = (text: string) => new Date(text + (utc ? 'Z' : ''));
+  const initial = full(first).slice(0, 19).replace(' ', 'T');
+  const [time, setTime] = useState(initial);
+  return (
+    <>
       <div class="field">
         <label for="due">Due ({utc ? 'UTC' : 'local time'})</label>
-        <input class="input" id="due" type="datetime-local" required step={1} min="1970-01-02T00:00" max="2199-12-30T00:00" defaultValue={time} onInput={(input) => (time = input.currentTarget.value)} />
+        <input
+          class="input" id="due" type="datetime-local" required step={1} min="1970-01-02T00:00" max="2199-12-30T00:00" defaultValue={initial}
+          onInput={(e) => { setTime(e.currentTarget.value); change(dateOf(e.currentTarget.value)); }}
+        />
       </div>
-    ),
-    run: (how) => move(e, new Date(time + (utc ? 'Z' : '')), how),
-    done: { text: `Rescheduled ${eventName(e)}` }, after,
+      {dateOf(time).getTime() <= now.value && (
+        <label class="opt"><input class="check" type="checkbox" required /><span>This time has passed: send the event now<small>This cannot be undone.</small></span></label>
+      )}
+    </>
+  );
+}
+
+export function moveScheduled(e: Event, after: () => void): void {
+  const first = e.notBefore ?? e.createdAt;
+  let due = new Date(first);
+  act({
+    title: `Reschedule ${eventName(e)}?`, button: 'Reschedule', fields: <Due first={first} change={(at) => (due = at)} />,
+    run: (how) => move(e, due, how), done: { text: `Rescheduled ${eventName(e)}` }, after,
   });
 }
 

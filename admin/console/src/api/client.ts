@@ -27,7 +27,7 @@ export class Problem extends Error {
   }
 }
 
-/** Nobody is logged in: the login page asks. */
+/** Nobody is logged in: the login page asks. This lasts as long as the document. */
 export const loggedOut = signal(false);
 
 /** The login page of the program that hosts the console, or 'none' if it names no page. Unset where tokens log in. */

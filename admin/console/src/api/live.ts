@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 
 import { exactNow, second } from '../time';
 import { turn } from './budget';
-import { Problem, loggedOut, sleep } from './client';
+import { Problem, sleep } from './client';
 import { several } from './outboxes';
 
 /** The user stopped all lists with p or the button. */
@@ -65,7 +65,6 @@ export function useLive<T>(key: string, question: (signal: AbortSignal) => Promi
   const latest = useRef({ question, options });
   latest.current = { question, options };
 
-  const out = loggedOut.value;
   const retry = retried.value;
   useEffect(() => {
     const stop = new AbortController();
@@ -114,7 +113,7 @@ export function useLive<T>(key: string, question: (signal: AbortSignal) => Promi
     return () => {
       stop.abort();
     };
-  }, [key, asked, out, retry]);
+  }, [key, asked, retry]);
 
   const current = state.key === key ? state : { key, value: undefined, error: undefined, at: 0, misses: 0, newer: 0 };
   return {

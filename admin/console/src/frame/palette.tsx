@@ -10,7 +10,7 @@ import { Icon } from '../parts/icon';
 import { namesOf } from '../parts/outboxes';
 import { called, endpointOf, useSubscriptions, useTopicNames } from '../parts/subscriptions';
 import { go, link, type Query } from '../router';
-import { maySome, mayFor, scopeOf } from '../session';
+import { findsKey, maySome, mayFor, scopeOf } from '../session';
 import { changeTheme } from '../theme';
 import { changeZone } from '../time';
 import { capital, count } from '../words';
@@ -30,18 +30,16 @@ interface Hit {
 
 type Subscription = Schemas['Subscription'];
 
-const stored = 'jetmesh.finds';
-
 function recent(): string[] {
   try {
-    return JSON.parse(localStorage.getItem(stored) ?? '[]') as string[];
+    return JSON.parse(localStorage.getItem(findsKey) ?? '[]') as string[];
   } catch {
     return [];
   }
 }
 
 function remember(id: string): void {
-  localStorage.setItem(stored, JSON.stringify([id, ...recent().filter((r) => r !== id)].slice(0, 10)));
+  localStorage.setItem(findsKey, JSON.stringify([id, ...recent().filter((r) => r !== id)].slice(0, 10)));
 }
 
 /** What was pasted, without quotes and blanks; of a traceparent the trace's id. */

@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact';
 import type { Schemas } from '../api/client';
 import { displayName } from '../parts/names';
 import { link } from '../router';
+import { full } from '../time';
 import { count } from '../words';
 
 // A bulk request only starts a job, which may refuse every record.
@@ -72,6 +73,7 @@ export function sentenceOf(e: Schemas['AuditEntry']): ComponentChildren {
     <>
       {e.actor || 'unknown'} {verb}{' '}
       {e.target && (page ? <a class="link" href={link(page, e.target)} title={e.target}>{targetOf(e)}</a> : targetOf(e))}{state}
+      {e.movedFrom && e.movedTo && ` from ${full(e.movedFrom)} to ${full(e.movedTo)}`}
       {e.code === 'repeated' && <span class="who"> (repeated request, not applied again)</span>}
       {e.outcome === 'ok' && e.action.startsWith('cancelRun') && e.code !== 'repeated' && <span class="who"> ({cancelResults[e.code ?? ''] ?? e.code})</span>}
       {e.late && <span class="who"> (recorded after an outage)</span>}

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { everywhere, unanswered, wholeMesh } from '../api/outboxes';
+import { Remedy } from '../parts/conditions';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
 import { namesOf, OnlyOne, OutboxTag, Unanswered } from '../parts/outboxes';
@@ -60,14 +61,9 @@ function Row({ finding: f, shape }: { finding: Finding; shape: Shape }): JSX.Ele
       <Sign shape={shape} />
       <h3 class="mono">{f.check}{f.subject && <span>{f.subject}</span>}<OutboxTag name={f.outbox} /></h3>
       <div>
-        <p>{withCode(f.found)}</p>
-        {(f.advice ?? f.runbook) && <p>{withCode(capital(f.advice ?? ''))} {f.runbook && <a class="link" href={root + f.runbook} target="_blank" rel="noreferrer">Runbook</a>}</p>}
+        <p><Remedy text={f.found} /></p>
+        {(f.advice ?? f.runbook) && <p><Remedy text={capital(f.advice ?? '')} /> {f.runbook && <a class="link" href={root + f.runbook} target="_blank" rel="noreferrer">Runbook</a>}</p>}
       </div>
     </li>
   );
-}
-
-/** Findings put commands between backticks. */
-function withCode(text: string): (string | JSX.Element)[] {
-  return text.split('`').map((part, i) => (i % 2 ? <code key={i}>{part}</code> : part));
 }

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 
 import { loginFailure, Problem, providerLogin } from '../api/client';
 import { Icon } from '../parts/icon';
@@ -40,6 +40,7 @@ export function Login(): JSX.Element {
     document.title = 'Log in · jetmesh';
     if (returned) history.replaceState(history.state, '', location.pathname + location.search);
   }, [returned]);
+  useLayoutEffect(() => document.querySelector<HTMLElement>('[autofocus]')?.focus(), []); // a browser honours autofocus only early in a document
   const provider = providerLogin.value;
   const reason = returned ?? loginFailure.value ?? '';
   const failure = failures.get(reason);

@@ -3,7 +3,7 @@ import { useRef } from 'preact/hooks';
 
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
-import { useSteps } from '../parts/beside';
+import { useFirst, useSteps } from '../parts/beside';
 import { Takeaway } from '../parts/export';
 import { asked, type Filter, Filters, Pager, Segments } from '../parts/filters';
 import { Head } from '../parts/head';
@@ -47,7 +47,8 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
     const first = dead?.items ?? [];
     return { ...page, items: [...first, ...page.items.filter((s) => !first.some((d) => d.id === s.id))], dead: first.length };
   }, { newer: (shown, fresh) => fresh.items.filter((s) => !shown.items.some((o) => o.id === s.id)).length });
-  const chosen = id ?? (narrow.value ? undefined : live.value?.items[0]?.id);
+  const newest = useFirst(address, live.value?.items[0]?.id);
+  const chosen = id ?? newest;
   const pane = chosen && <SagaView key={chosen} id={chosen} changed={live.again} />;
   if (narrow.value && pane) return pane;
 

@@ -120,7 +120,7 @@ function few(names: readonly string[], noun: string, plural?: string): string {
 const columns: readonly (Column<Row> & { wide?: boolean })[] = [
   { head: 'State', class: 'c3', width: 'w-of', cell: (r) => <Mark shape={r.condition.shape}>{r.condition.word}</Mark> },
   { head: 'Type', class: 'main-cell c1', cell: (r) => <OpenLink href={linkTo(r.topic.eventType)}>{r.topic.eventType}</OpenLink> },
-  { head: 'Subscribers', class: 'dim c4', cell: (r) => few(r.topic.subscribers.map((s) => s.consumer), 'subscriber') },
+  { head: 'Subscribers', class: 'dim c4', wide: true, cell: (r) => few(r.topic.subscribers.map((s) => s.consumer), 'subscriber') },
   { head: 'Outboxes', class: 'dim', wide: true, cell: (r) => few(r.topic.logs.map((log) => log.outbox), 'outbox', 'outboxes') },
   { head: 'Slowest subscriber', class: 'c5 wraps', width: 'w-cond', cell: ({ slowest: s }) => s && <><span class="dim">{s.name}:</span> <Count of={s.counts} state="waiting" word="always" /><NotCopied of={s.counts} /></> },
   { head: 'Kept', class: 'num c2', width: 'w-con', cell: (r) => <>{number(r.topic.kept)}<span class="unit"> kept</span></> },

@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX, RefObject } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 
 import type { Live } from '../api/live';
 import { useKeys } from '../keys';
@@ -30,6 +30,13 @@ export function useSteps(list: RefObject<HTMLElement | null>): void {
     next.focus();
   };
   useKeys({ j: () => move(1), k: () => move(-1) });
+}
+
+/** What the pane shows if the address names nothing: the list's first item, which stays while newer ones arrive. */
+export function useFirst(list: string, first: string | undefined): string | undefined {
+  const opened = useRef({ list, first });
+  if (opened.current.list !== list || !opened.current.first) opened.current = { list, first };
+  return narrow.value ? undefined : opened.current.first;
 }
 
 interface Props {

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 
 import type { Schemas } from '../api/client';
-import { now, span } from '../time';
+import { now, span, withTimes } from '../time';
 import { capital } from '../words';
 import type { Health } from './health';
 
@@ -71,7 +71,7 @@ function inFull(c: Condition): string {
   return `It ${c.evidence}.${c.remedy ? ` ${capital(c.remedy)}.` : ''}`;
 }
 
-/** A remedy, with its commands as code. */
+/** A sentence of the server, with its commands as code and its times in the chosen zone. */
 export function Remedy({ text }: { text: string }): JSX.Element {
-  return <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : part))}</>;
+  return <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={i}>{part}</code> : withTimes(part)))}</>;
 }

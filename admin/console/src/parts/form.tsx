@@ -5,7 +5,7 @@ import { Refused } from '../actions/act';
 import { Problem } from '../api/client';
 import { close, closer, Dialog } from '../frame/dialog';
 import { newKey } from '../key';
-import { count, doing } from '../words';
+import { capital, doing } from '../words';
 
 /** Server errors by field. Each field takes its own; what no field has taken stands at the form's end. */
 const Errors = createContext<{ of: (name: string) => string | undefined }>({ of: () => undefined });
@@ -60,18 +60,10 @@ export function FormDialog({ title, text, button, send, children }: FormProps): 
     >
       <Errors.Provider value={{ of }}>
         <div class="stack" ref={box}>{children}</div>
-        {problem && <Rest problem={problem} taken={taken.current} />}
+        {problem && <Refused problem={problem} marked={taken.current} />}
       </Errors.Provider>
     </Dialog>
   );
-}
-
-/** What the fields have not taken. */
-function Rest({ problem, taken }: { problem: Problem; taken: ReadonlySet<string> }): JSX.Element {
-  const rest = problem.fields.filter((f) => !taken.has(f.field));
-  if (problem.fields.length === 0) return <Refused problem={problem} />;
-  const text = rest.length ? 'Could not save:' : 'Fix the highlighted fields.';
-  return <Refused problem={new Problem(problem.status, problem.code, text, problem.requestId, rest)} />;
 }
 
 /** What a control inside a field needs. */
@@ -87,20 +79,9 @@ export function Field({ name, label, hint, children }: FieldProps & { children: 
     <div class="field">
       <label for={id}>{label}</label>
       {children({ id, 'aria-invalid': wrong !== undefined, 'aria-describedby': `${id}-hint` })}
-      <small id={`${id}-hint`}>{wrong !== undefined && <span class="is-dead" role="alert">{plain(wrong)}. </span>}{hint}</small>
+      <small id={`${id}-hint`}>{wrong !== undefined && <span class="is-dead" role="alert">{capital(wrong)}. </span>}{hint}</small>
     </div>
   );
-}
-
-/** The server's schema speaks of numbers: "minLength: got 0, want 1". */
-function plain(error: string): string {
-  const [, rule, got, want] = /^(\w+): got ([^,]+), want (.+)$/.exec(error) ?? [];
-  if (rule === undefined) return error.charAt(0).toUpperCase() + error.slice(1);
-  if (rule === 'minLength') return got === '0' ? 'Required' : `Must be at least ${count(Number(want), 'character')}`;
-  if (rule === 'maxLength') return `Must be at most ${count(Number(want), 'character')}`;
-  if (rule === 'minimum') return `Must be at least ${want ?? ''}`;
-  if (rule === 'maximum') return `Must be at most ${want ?? ''}`;
-  return error;
 }
 
 interface TextProps extends FieldProps {

@@ -31,7 +31,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 	o.expect(exitUsage, "", "--to", "scheduled move "+list[0].Id)
 	o.expect(exitOK, "was cancelled", "", "scheduled cancel "+list[1].Id)
 	o.expect(3, "", "no such scheduled event", "scheduled move --to 0s "+list[1].Id)
-	o.expect(exitOK, "is scheduled for", "", "scheduled move --to 0s "+list[0].Id)
+	o.expect(exitOK, "is due now", "", "scheduled move --to 0s "+list[0].Id)
 	o.AwaitCount(outbox.StatusDispatched, 1)
 
 	x := command.NewExecutor(m, command.ExecutorConfig{SweepInterval: 50 * time.Millisecond})

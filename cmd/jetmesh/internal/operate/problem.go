@@ -62,8 +62,8 @@ func (e *Error) Error() string {
 		b.WriteString("; it is " + Printable(e.CurrentStatus))
 	}
 	fmt.Fprintf(&b, " (%s)", Printable(e.Code))
-	for _, field := range e.Errors {
-		if len(e.Errors) == 1 && strings.Contains(text, field.Field) && strings.Contains(text, field.Detail) {
+	for i, field := range e.Errors {
+		if i == 0 && strings.Contains(text, field.Field) && strings.Contains(text, field.Detail) {
 			continue // the message already includes this field's error
 		}
 		fmt.Fprintf(&b, "\n  %s: %s", Printable(field.Field), Printable(field.Detail))

@@ -10,9 +10,10 @@ import (
 // A TimeFlag is a flag value that accepts a time or a duration. A duration counts back from now, or forward if Future
 // is set.
 type TimeFlag struct {
-	Time   time.Time
-	Future bool
-	text   string
+	Time     time.Time
+	Future   bool
+	Relative bool // it was given as a duration
+	text     string
 }
 
 // Set accepts the formats of [input.Time] and [input.Duration].
@@ -21,7 +22,8 @@ func (m *TimeFlag) Set(text string) error {
 	if errors.Is(err, input.ErrNoZone) {
 		return err
 	}
-	if err != nil {
+	m.Relative = err != nil
+	if m.Relative {
 		d, err := input.Duration(text)
 		if err != nil || d < 0 {
 			return errors.New("must be an RFC 3339 time like 2026-01-31T08:00:00Z, a date like 2026-01-31, or a duration like 90m or 7d")

@@ -54,6 +54,9 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 				if e.Count > 1 { // one entry counts many refused unauthenticated requests, and has no reason
 					e.Reason = quantity.Number(e.Count) + " requests"
 				}
+				if !e.MovedTo.IsZero() {
+					e.Reason = strings.TrimSuffix("from "+operate.Time(e.MovedFrom)+" to "+operate.Time(e.MovedTo)+": "+e.Reason, ": ")
+				}
 				if e.DryRun {
 					e.Code = cmp.Or(e.Code, "preview")
 				}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,9 +18,24 @@ var scheduledResource = resource{noun: "event", command: "scheduled", id: "ID", 
 
 func newScheduled(s *settings.Settings) *cobra.Command {
 	to := operate.TimeFlag{Future: true}
+	confirmed := false
 	move := newAction(s, scheduledResource, action{name: "move", short: "Reschedule events",
+		confirm: func(c *adminCall, _ string) error {
+			stdin, ok := c.cmd.InOrStdin().(*os.File)
+			if confirmed || to.Relative || to.Time.After(time.Now()) || !ok || !operate.IsTerminal(stdin) {
+				return nil
+			}
+			if err := c.confirm(operate.Time(to.Time) + " has passed. Send at once?"); err != nil {
+				return err
+			}
+			confirmed = true
+			return nil
+		},
 		describe: func(_ *operate.Table, answer any) string {
-			return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore)
+			if due := answer.(client.Event).NotBefore; due.After(time.Now()) {
+				return "is scheduled for " + operate.Time(due)
+			}
+			return "is due now"
 		},
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.idempotencyKey(id)})

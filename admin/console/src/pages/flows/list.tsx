@@ -3,7 +3,7 @@ import { useRef } from 'preact/hooks';
 
 import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
-import { useSteps } from '../../parts/beside';
+import { useFirst, useSteps } from '../../parts/beside';
 import { asked, type Filter, Filters, Pager, Segments } from '../../parts/filters';
 import { Head } from '../../parts/head';
 import { lookOf, oldestWait } from '../../parts/health';
@@ -46,10 +46,8 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
     const first = dead?.items ?? [];
     return { ...page, items: [...first, ...page.items.filter((f) => !first.some((d) => d.id === f.id))], dead: first.length };
   }, { newer: (shown, fresh) => fresh.items.filter((f) => !shown.items.some((o) => o.id === f.id)).length });
-  // The pane keeps its flow while newer ones arrive, so that it can be read and acted on.
-  const opened = useRef<{ address: string; id: string | undefined }>({ address, id: undefined });
-  if (opened.current.address !== address || !opened.current.id) opened.current = { address, id: live.value?.items[0]?.id };
-  const chosen = id ?? (narrow.value ? undefined : opened.current.id);
+  const newest = useFirst(address, live.value?.items[0]?.id);
+  const chosen = id ?? newest;
   const pane = chosen && <FlowView key={chosen} id={chosen} changed={live.again} />;
   if (narrow.value && pane) return pane;
 

@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 
-import { api, ask } from '../../api/client';
+import { api, ask, askRecord } from '../../api/client';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
+import { type Read, useDraft } from '../../parts/draft';
 import { Check, FormDialog, Pick, Text } from '../../parts/form';
 import { Icon } from '../../parts/icon';
 import { go, link } from '../../router';
@@ -54,31 +54,34 @@ export function create(again: () => void): void {
 }
 
 export function edit(rule: Rule, etag: string | undefined, again: () => void): void {
-  show(<RuleForm rule={rule} etag={etag} again={again} />);
+  show(<RuleForm read={{ value: rule, etag }} again={again} />);
 }
 
-function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefined; again: () => void }): JSX.Element {
-  const [v, setValues] = useState({
+function valuesOf(rule: Rule | undefined) {
+  return {
     name: rule?.name ?? 'On call', source: rule?.source ?? 'all', consumer: rule?.consumer ?? '', type: rule?.type ?? '',
-    enabled: rule?.enabled ?? true, dedupe: String(rule?.dedupeWindowSeconds ?? 3600),
-  });
-  const [tell, setTell] = useState<readonly Way[]>(rule ? rule.receivers.map(wayOf) : [newWay]);
-  const put = (name: keyof typeof v) => (value: string | boolean) => setValues((old) => ({ ...old, [name]: value }));
+    enabled: rule?.enabled ?? true, dedupeWindowSeconds: String(rule?.dedupeWindowSeconds ?? 3600), receivers: rule ? rule.receivers.map(wayOf) : [newWay],
+  };
+}
+
+function RuleForm({ read, again }: { read?: Read<Rule>; again: () => void }): JSX.Element {
+  const { record: rule, values: v, put, save } = useDraft(read, valuesOf, ({ id }) => askRecord(api.GET(`${base}/{id}`, { params: { path: { id } } })));
+  const [tell, setTell] = [v.receivers, put('receivers')];
   const change = (at: number, to: Partial<Way>) => setTell(tell.map((w, i) => (i === at ? { ...w, ...to } : w)));
   const send = async (key: string) => {
     const body: Input = {
       name: v.name.trim(), enabled: v.enabled, source: v.source, receivers: tell.map(receiverOf), ...(v.consumer.trim() ? { consumer: v.consumer.trim() } : {}), ...(v.type.trim() ? { type: v.type.trim() } : {}),
-      dedupeWindowSeconds: Number(v.dedupe),
+      dedupeWindowSeconds: Number(v.dedupeWindowSeconds),
     };
     const kept = rule
-      ? await ask(api.PUT(`${base}/{id}`, { params: { path: { id: rule.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }))
+      ? await save(key, (header) => ask(api.PUT(`${base}/{id}`, { params: { path: { id: rule.id }, header }, body })))
       : await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
     if (kept.warnings?.length) say({ text: `Saved ${kept.name}. ${kept.warnings.join(' ')}`, bad: true });
     else say({ text: rule ? `Saved ${kept.name}` : `Created ${kept.name}. Send a test to check that it reaches you` });
     if (!rule) go(link('notifications', kept.id));
     again();
   };
-  const windows = [...new Set([300, 900, 3600, 14_400, 86_400, 604_800, Number(v.dedupe)])].sort((a, b) => a - b);
+  const windows = [...new Set([300, 900, 3600, 14_400, 86_400, 604_800, Number(v.dedupeWindowSeconds)])].sort((a, b) => a - b);
   const known = Object.entries(sources).map(([name, word]) => [name, capital(word)] as const);
   return (
     <FormDialog title={rule ? `Edit ${rule.name}` : 'New rule'} button={rule ? 'Save changes' : 'Create rule'} send={send}>
@@ -110,7 +113,7 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
         ))}
         {tell.length < 10 && <button class="btn btn-quiet" type="button" onClick={() => setTell([...tell, newWay])}><Icon name="plus" />Add receiver</button>}
       </fieldset>
-      <Pick name="dedupeWindowSeconds" label="Minimum time between repeats" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), exactSpan(s)])} />
+      <Pick name="dedupeWindowSeconds" label="Minimum time between repeats" value={v.dedupeWindowSeconds} change={put('dedupeWindowSeconds')} choices={windows.map((s) => [String(s), exactSpan(s)])} />
       <Check label="Enabled" value={v.enabled} change={put('enabled')} />
     </FormDialog>
   );

@@ -16,7 +16,7 @@ import { called, endpointOf } from '../../parts/subscriptions';
 import { link, root } from '../../router';
 import { arePostponed, isBlocked, isDoctors, isHeld, isOverdue, isRecurring, isStoppedService, runbookOf } from '../../runbook';
 import { may, scopeOf } from '../../session';
-import { clock, now, span } from '../../time';
+import { clock, now, span, withTimes } from '../../time';
 import { capital, count, gist } from '../../words';
 import { type Endpoint, topicsConsumer } from '../webhooks/endpoints';
 
@@ -91,7 +91,7 @@ function Row({ need: c, first = false, subscriptions, again }: { need: Need; fir
   return (
     <li class="need">
       {arePostponed(c) ? <Sign shape="pending" label="postponed" /> : <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />}
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' || c.remedy || brief ? undefined : 'clip'} title={c.sampleError ?? c.error}>{brief ?? (c.remedy ? <Remedy text={c.remedy} /> : detail(c))}</p></div>
+      <div><h3><a href={pageOf(c)}>{withTimes(headline(c))}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' || c.remedy || brief ? undefined : 'clip'} title={c.sampleError ?? c.error}>{brief ?? (c.remedy ? <Remedy text={c.remedy} /> : detail(c))}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{to ? <a class="link" href={to}>{count(n, noun)}</a> : count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), first, again)}</div>

@@ -66,7 +66,9 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
     }
   };
 
+  const marked = new Set(['payload']);
   const text = (name: keyof Form, word: string, more: { hint?: ComponentChildren; values?: readonly string[]; field?: string; first?: boolean } = {}) => {
+    marked.add(more.field ?? name);
     const fault = faults[more.field ?? name];
     return (
       <div class="field">
@@ -82,7 +84,7 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
   };
   return (
     <Dialog
-      class="wide" title={like ? `Write a copy of ${like.type}` : `Write ${noun}`} onSubmit={() => void send()}
+      class="wide" firm title={like ? `Write a copy of ${like.type}` : `Write ${noun}`} onSubmit={() => void send()}
       text={like ? `Writes a new ${kind.noun} with your changes. The original is not changed.` : `It is handled like any other ${kind.noun}, and recorded in the audit log.`}
       foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main" disabled={busy}>{busy ? 'Writing…' : 'Write'}</button></>}
     >
@@ -95,7 +97,7 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
         {text('maxRetries', 'Max attempts', { hint: '(optional)' })}
       </div>
       <PayloadEditor text={form.payload} contentType={like?.contentType} fault={faults['payload']} onInput={(payload) => setForm({ ...form, payload })} />
-      {problem && problem.fields.length === 0 && <Refused problem={problem} />}
+      {problem && <Refused problem={problem} marked={marked} />}
     </Dialog>
   );
 }

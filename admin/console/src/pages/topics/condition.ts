@@ -1,6 +1,7 @@
 import type { Schemas } from '../../api/client';
 import { type Counts, countsOf, noCounts } from '../../parts/counts';
 import { type Look, lookOf, withPause } from '../../parts/health';
+import { withTimes } from '../../time';
 import { topicsConsumer } from '../webhooks/endpoints';
 
 export type Topic = Schemas['Topic'];
@@ -20,7 +21,7 @@ export function conditionOf(s: Subscriber): Condition {
   if (s.awaitsEmptying) why = 'Empty its read model, then resume it.';
   if (s.health?.state === 'no-owner') why = 'No service has started this subscriber. Its events wait until one does.';
   const worst = s.health?.conditions?.[0];
-  if (s.consumer === topicsConsumer && worst) why ??= `It ${worst.evidence}.`;
+  if (s.consumer === topicsConsumer && worst) why ??= `It ${withTimes(worst.evidence)}.`;
   return { ...withPause(lookOf(s.health), s.health), why };
 }
 

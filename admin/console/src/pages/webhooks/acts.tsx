@@ -6,11 +6,12 @@ import { api, ask } from '../../api/client';
 import { everywhere } from '../../api/outboxes';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
+import { useDraft } from '../../parts/draft';
 import { FormDialog, Pick, Text } from '../../parts/form';
 import { go, link } from '../../router';
 import { second, span } from '../../time';
 import { count } from '../../words';
-import { type Endpoint, hasMissed } from './endpoints';
+import { type Endpoint, hasMissed, readAgain } from './endpoints';
 import { newSecret, SecretField } from './secret';
 
 const base = '/api/v1/admin/outbox/webhook-endpoints/{id}';
@@ -88,15 +89,17 @@ export function rotate(target: Target): void {
   show(<Rotate {...target} />);
 }
 
-function Rotate({ endpoint: { id, name }, etag, again }: Target): JSX.Element {
+function Rotate({ endpoint, etag, again }: Target): JSX.Element {
+  const { id, name } = endpoint;
+  const { save } = useDraft({ value: endpoint, etag }, () => ({}), readAgain);
   const [secret, setSecret] = useState(newSecret);
   const [overlap, setOverlap] = useState('86400');
   const [reason, setReason] = useState('');
   const now = overlap === '0';
   const send = async (key: string) => {
-    const { warnings = [] } = await ask(api.POST(`${base}/rotate`, {
-      params: { path: { id }, header: headers(key, etag) }, body: { secret, ...(now ? { expireNow: true } : { overlapSeconds: Number(overlap) }), ...(reason.trim() ? { reason: reason.trim() } : {}) },
-    }));
+    const { warnings = [] } = await save(key, (header) => ask(api.POST(`${base}/rotate`, {
+      params: { path: { id }, header }, body: { secret, ...(now ? { expireNow: true } : { overlapSeconds: Number(overlap) }), ...(reason.trim() ? { reason: reason.trim() } : {}) },
+    })));
     const old = now ? 'The old secret has expired' : `The old secret stays valid for ${span(Number(overlap) * second)}`;
     say({ text: [`${name} has a new secret. ${old}`, ...warnings].join('. Warning: '), bad: warnings.length > 0 });
     again();

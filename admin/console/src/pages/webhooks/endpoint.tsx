@@ -16,7 +16,7 @@ import { Mark } from '../../parts/status';
 import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
-import { second, span } from '../../time';
+import { full, second, span } from '../../time';
 import { count, number } from '../../words';
 import { LastHour } from '../subscriptions/pane';
 import { disable, enable, remove, replay, rotate } from './acts';
@@ -156,7 +156,7 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
     ['Delivery', [e.ordered && 'ordered by aggregate', (e.batchSize ?? 1) > 1 && `batches of up to ${e.batchSize ?? 1}`].filter(Boolean).join(', ')],
     ['Transformation', e.transform && <span class="mono">{e.transform}</span>],
     ['Credentials', [e.tls?.ca && 'custom CA', e.tls?.certificate && 'client certificate', e.oauth && `OAuth as ${e.oauth.clientId ?? ''}`].filter(Boolean).join(', ')],
-    ['Signature', e.signingEnabled ? <>{e.signatureScheme === 'both' ? 'Standard Webhooks and sha256' : e.signatureScheme || 'sha256'}{ends && <>; the old secret expires at <Until at={ends} /></>}</> : 'none'],
+    ['Signature', e.signingEnabled ? <>{e.signatureScheme === 'both' ? 'Standard Webhooks and sha256' : e.signatureScheme || 'sha256'}{ends && <>; the old secret expires at <time dateTime={ends}>{full(ends)}</time></>}</> : 'none'],
     ['Headers', headers.join(', ')],
     ['Request', [e.method, e.contentType].filter(Boolean).join(', ')],
     ['Success statuses', e.successStatusMin || e.successStatusMax ? `${e.successStatusMin ?? 200} to ${e.successStatusMax ?? 299}` : ''],
@@ -181,10 +181,6 @@ function Stats({ id }: { id: string }): JSX.Element | null {
 
 function Queue({ endpoint: { waiting, subscription } }: { endpoint: Endpoint }): JSX.Element {
   return <p>{waiting ? `${count(waiting, 'event')} waiting.` : 'No events are waiting.'} <a class="link" href={link('dead-letters', { subscription })}>View dead letters</a></p>;
-}
-
-function Until({ at }: { at: string }): JSX.Element {
-  return <time dateTime={at}>{at.slice(0, 16).replace('T', ' ')}</time>;
 }
 
 function Activity({ subscription: name }: { subscription: string }): JSX.Element {

@@ -1,5 +1,6 @@
-import { api, ask, type Schemas } from '../../api/client';
+import { api, ask, askRecord, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
+import type { Read } from '../../parts/draft';
 import { type Look, lookOf } from '../../parts/health';
 import { may } from '../../session';
 import { second } from '../../time';
@@ -8,6 +9,10 @@ export type Endpoint = Schemas['WebhookEndpoint'];
 
 /** The consumer through which endpoints take published events. */
 export const topicsConsumer = 'webhook-topics';
+
+export function readAgain({ id }: Endpoint): Promise<Read<Endpoint>> {
+  return askRecord(api.GET('/api/v1/admin/outbox/webhook-endpoints/{id}', { params: { path: { id } } }));
+}
 
 export function useEndpoints(): Live<readonly Endpoint[]> {
   return useLive('endpoints', async (signal) => (await ask(api.GET('/api/v1/admin/outbox/webhook-endpoints', { signal }))).items);

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 
 import { ping } from '../../actions/ping';
 import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
+import { type Read, useDraft } from '../../parts/draft';
 import { Check, FormDialog, Pick, Text } from '../../parts/form';
 import { Icon } from '../../parts/icon';
 import { useTopicNames } from '../../parts/subscriptions';
@@ -13,7 +13,7 @@ import { go, link } from '../../router';
 import { may } from '../../session';
 import { list, number } from '../../words';
 import { replay } from './acts';
-import { type Endpoint, hasMissed, topicsConsumer } from './endpoints';
+import { type Endpoint, hasMissed, readAgain, topicsConsumer } from './endpoints';
 import { newSecret, SecretField } from './secret';
 
 type Input = Schemas['WebhookEndpointInput'];
@@ -22,7 +22,7 @@ const base = '/api/v1/admin/outbox/webhook-endpoints';
 
 /** Fields that are typed; they become what the API takes when the form is sent. */
 const start = {
-  name: '', url: '', secret: '', source: 'written', eventTypes: '', consumers: '', tenants: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
+  name: '', url: '', secret: '', source: 'published', eventTypes: '', consumers: '', tenants: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
   retryClientErrors: true, requestTimeoutSeconds: '', concurrency: '', ratePerSecond: '', maxRetries: '', disableAfterSeconds: '',
 };
 
@@ -30,7 +30,8 @@ type Values = typeof start;
 
 const numbers = ['successStatusMin', 'successStatusMax', 'requestTimeoutSeconds', 'concurrency', 'ratePerSecond', 'maxRetries', 'disableAfterSeconds'] as const;
 
-function valuesOf(e: Endpoint): Values {
+function valuesOf(e: Endpoint | undefined): Values {
+  if (!e) return { ...start, secret: newSecret() };
   const text = (n: number | undefined) => (n ? String(n) : '');
   return {
     ...start, name: e.name, url: e.url, source: e.consumers.join() === topicsConsumer ? 'published' : 'written', eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), tenants: e.tenant ? 'one' : e.allTenants ? 'all' : '', tenant: e.tenant ?? '', signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
@@ -68,7 +69,7 @@ export function create(again: () => void): void {
 }
 
 export function edit(endpoint: Endpoint, etag: string | undefined, again: () => void): void {
-  show(<EndpointForm endpoint={endpoint} etag={etag} again={again} />);
+  show(<EndpointForm read={{ value: endpoint, etag }} again={again} />);
 }
 
 /** Names to choose from; of very many, none. */
@@ -79,7 +80,7 @@ function useConsumers(wanted: boolean): string[] {
   return names.length > 20 ? [] : names;
 }
 
-const sources = [['written', 'Written for subscribers'], ['published', 'Published to topics']] as const;
+const sources = [['published', 'Published to topics'], ['written', 'Written for subscribers']] as const;
 
 const tenantChoices = [['', 'Only events without a tenant'], ['one', 'One tenant'], ['all', 'All tenants']] as const;
 
@@ -100,9 +101,11 @@ function TopicsField({ value, change }: { value: string; change: (value: string)
   const begun = topics.includes(last) || !topics.some((t) => t.includes(last)) ? '' : last;
   const chosen = words(value.slice(0, value.length - begun.length));
   const offered = topics.filter((t) => t.includes(begun) && !chosen.includes(t));
+  const unknown = may('outbox:subscription:view') ? chosen.filter((t) => !topics.includes(t)) : [];
+  const hint = `Comma-separated event types, without *. Earlier events are not sent.${unknown.length > 0 ? ` Not published so far: ${list(unknown)}.` : ''}`;
   return (
     <>
-      <Text name="eventTypes" label="Topics" value={value} change={change} hint="Comma-separated event types, without *. Earlier events are not sent." />
+      <Text name="eventTypes" label="Topics" value={value} change={change} hint={hint} />
       {offered.length > 0 && (
         <div class="btns" role="group" aria-label="Add a topic">
           {offered.slice(0, mostOffered).map((t) => <button key={t} class="btn" type="button" onClick={() => change([...chosen, t].join(', '))}><Icon name="plus" />{t}</button>)}
@@ -113,20 +116,19 @@ function TopicsField({ value, change }: { value: string; change: (value: string)
   );
 }
 
-function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: string | undefined; again: () => void }): JSX.Element {
-  const [v, setValues] = useState<Values>(() => (endpoint ? valuesOf(endpoint) : { ...start, secret: newSecret() }));
-  const put = (name: keyof Values) => (value: string | boolean) => setValues((old) => ({ ...old, [name]: value }));
+function EndpointForm({ read, again }: { read?: Read<Endpoint>; again: () => void }): JSX.Element {
+  const { record: endpoint, values: v, put, save } = useDraft(read, valuesOf, readAgain);
   const known = useConsumers(!endpoint);
   const send = async (key: string) => {
     const body = inputOf(v);
     if (endpoint) {
-      const saved = await ask(api.PUT(`${base}/{id}`, { params: { path: { id: endpoint.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }));
+      const saved = await save(key, (header) => ask(api.PUT(`${base}/{id}`, { params: { path: { id: endpoint.id }, header }, body })));
       const missed = hasMissed(saved) && !hasMissed(endpoint);
       say({ text: `Saved ${body.name}`, ...(missed && { then: { word: 'Send missed events', go: () => replay({ endpoint: saved, etag: undefined, again }) } }) });
     } else {
       const made = await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
       const warnings = made.warnings?.join('. Warning: ');
-      say({ text: `Created ${made.name}. ${warnings ? `Warning: ${warnings}` : 'It receives events from now on'}`, then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
+      say({ text: `Created ${made.name}. ${warnings ? `Warning: ${warnings}` : 'It receives events from now on'}`, bad: Boolean(warnings), then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
       go(link('webhooks', made.id));
     }
     again();
