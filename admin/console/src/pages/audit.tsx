@@ -32,7 +32,7 @@ export function Audit(): JSX.Element {
 
 const columns: readonly Column<Entry>[] = [
   { head: 'Time', width: 'w-type', class: 'dim c2', cell: (e) => <At at={e.at} /> },
-  { head: 'Action', class: 'c1', cell: (e) => sentenceOf(e) },
+  { head: 'Action', class: 'c1 wraps', cell: (e) => sentenceOf(e) },
   { head: 'Outcome', width: 'w-agg', class: 'c3', cell: (e) => (e.outcome === 'ok' ? <Mark shape="done">ok</Mark> : <Mark shape="dead">{e.outcome}</Mark>) },
   { head: 'Source', width: 'w-agg', class: 'dim mono', cell: (e) => e.remote },
 ];

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -17,18 +18,25 @@ func TestEndpointForWrittenEventsIsWarnedOfATopic(t *testing.T) {
 	o.Relay(outbox.RelayConfig{})
 	placed := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}
 	o.Handle(mesh.Handle(placed.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return nil }))
-	o.await("loyalty", "topics ls")
+	const create = "webhooks create --name n --url http://127.0.0.1 "
+	warns := func(flags string) bool {
+		code, _, errs := runCommand(t, strings.Fields(create+flags)...)
+		if code != exitOK {
+			t.Fatalf("%s: got code %d and %q", flags, code, errs)
+		}
+		return strings.Contains(errs, "gets no published events of order.placed")
+	}
+	meshtest.Await(t, "the warning", func() bool { return warns("--type order.placed") })
 	for flags, want := range map[string]bool{
-		"--type order.placed": true, "--type order.* --subscriber orders": true,
+		"--type order.* --subscriber orders": true,
 		"--topic order.placed": false, "--type order.placed --subscriber loyalty": false, "--type invoice.sent": false, "": false,
 	} {
-		code, _, errs := runCommand(t, strings.Fields("webhooks create --name n --url http://127.0.0.1 "+flags)...)
-		if code != exitOK || strings.Contains(errs, "gets no published events of order.placed") != want {
-			t.Errorf("%s: got code %d and %q, want the warning: %t", flags, code, errs, want)
+		if warns(flags) != want {
+			t.Errorf("%s: want the warning: %t", flags, want)
 		}
 	}
 
-	_, _, errs := runCommand(t, strings.Fields("webhooks create --name n --url http://127.0.0.1 --concurrency 5000 --max-attempts 5000")...)
+	_, _, errs := runCommand(t, strings.Fields(create+"--concurrency 5000 --max-attempts 5000")...)
 	if n := strings.Count(errs, "must be at most 1,000"); n != 2 {
 		t.Errorf("two errors are said %d times in %q", n, errs)
 	}
