@@ -29,7 +29,7 @@ func TestEndpointForWrittenEventsIsWarnedOfATopic(t *testing.T) {
 	meshtest.Await(t, "the warning", func() bool { return warns("--type order.placed") })
 	for flags, want := range map[string]bool{
 		"--type order.* --subscriber orders": true,
-		"--topic order.placed": false, "--type order.placed --subscriber loyalty": false, "--type invoice.sent": false, "": false,
+		"--topic order.placed":               false, "--type order.placed --subscriber loyalty": false, "--type invoice.sent": false, "": false,
 	} {
 		if warns(flags) != want {
 			t.Errorf("%s: want the warning: %t", flags, want)
