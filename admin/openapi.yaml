@@ -1677,6 +1677,7 @@ paths:
       x-scoped: true
       parameters:
         - {$ref: '#/components/parameters/Name'}
+        - {$ref: '#/components/parameters/Emptied'}
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
       requestBody:
         required: false
@@ -2959,6 +2960,7 @@ components:
   parameters:
     InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, countEvents, listServices, listSubscriptions, getSubscription, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getFlow, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1}}
+    Emptied: {name: emptied, in: query, description: 'confirms that the read models of a waiting rebuild are empty: the subscription''s rebuildId, or * for any rebuild. Without it, or after a further rebuild, the answer is 409 rebuild_waits', schema: {type: string}}
     MapFocus: {name: focus, in: query, description: 'the exact name of a service, event type, subscription or consumer', schema: {type: string, minLength: 1, maxLength: 200}}
     MapSearch: {name: search, in: query, description: 'a part of such a name, in any letter case', schema: {type: string, minLength: 1, maxLength: 200}}
     WithoutFlows: {name: withoutFlows, in: query, description: 'leave out the deadlines of flows, and the events that they keep', schema: {type: boolean}}
@@ -3053,7 +3055,7 @@ components:
           description: >-
             Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated,
             permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed,
-            idempotency_key_reused, idempotency_key_in_use, key_taken, unavailable, timeout, too_many_requests, internal
+            idempotency_key_reused, idempotency_key_in_use, key_taken, rebuild_waits, unavailable, timeout, too_many_requests, internal
         currentStatus: {type: string, description: 'with illegal_transition: the status that was found'}
         existingId: {type: string, description: 'with key_taken: the event or command that has the key'}
         lastAction:
@@ -3811,6 +3813,9 @@ components:
         overdue: {type: boolean, description: dueAt passed more than 5 minutes ago}
         cause: {type: string, description: why it began to undo}
         waitsFor: {type: string, description: 'whom or what an unfinished flow waits for, in words'}
+        waitReason:
+          $ref: '#/components/schemas/WaitReason'
+          description: 'what keeps a running or undoing flow from going on; absent if nothing does. It is about its request, or the subscriber that runs it. Further codes are request_exhausted and request_skipped'
         problem:
           type: string
           description: >-
@@ -4169,6 +4174,7 @@ components:
         eventTypes: {type: array, description: 'that its processes handle; * is all', items: {type: string}}
         versions: {type: array, description: 'of jetmesh in its processes', items: {type: string}}
         awaitsEmptying: {type: array, description: 'consumers whose rebuild goes on at the next resume: empty their read models first', items: {type: string}}
+        rebuildId: {type: string, description: 'with awaitsEmptying, not in lists: the value of emptied that resumes these rebuilds'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         service: {type: string, description: 'that runs it, or ran it last; absent if unknown'}
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
@@ -4593,6 +4599,7 @@ components:
         waitingFor: {type: array, description: 'outboxes that have not ended the earlier run', items: {$ref: '#/components/schemas/TopicOutbox'}}
         purged: {type: array, items: {$ref: '#/components/schemas/TopicPurge'}}
         reset: {type: boolean}
+        emptied: {type: boolean, description: 'with reset: the read model was emptied during this request. A reset is done without it if an earlier request had asked for it, and it has finished since'}
         written: {type: integer, format: int64, description: 'with reset: events that were written for the consumer and still have a row; they are not sent again'}
         earlier: {type: integer, format: int64, description: 'with reset: events from before the start, or of types that the consumer has left; likewise'}
         unasked: {type: array, description: 'with reset: outboxes that did not count', items: {$ref: '#/components/schemas/TopicOutbox'}}

@@ -2587,6 +2587,9 @@ type Flow struct {
 	Step    string `json:"step,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
 
+	// WaitReason what keeps a running or undoing flow from going on; absent if nothing does. It is about its request, or the subscriber that runs it. Further codes are request_exhausted and request_skipped
+	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
+
 	// WaitsFor whom or what an unfinished flow waits for, in words
 	WaitsFor string `json:"waitsFor,omitempty,omitzero"`
 }
@@ -2646,6 +2649,9 @@ type FlowDetail struct {
 	Step    string     `json:"step,omitempty,omitzero"`
 	Steps   []FlowStep `json:"steps"`
 	TraceId string     `json:"traceId,omitempty,omitzero"`
+
+	// WaitReason what keeps a running or undoing flow from going on; absent if nothing does. It is about its request, or the subscriber that runs it. Further codes are request_exhausted and request_skipped
+	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 
 	// WaitsFor whom or what an unfinished flow waits for, in words
 	WaitsFor string `json:"waitsFor,omitempty,omitzero"`
@@ -3345,7 +3351,7 @@ type PauseAction struct {
 
 // Problem defines model for Problem.
 type Problem struct {
-	// Code Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated, permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed, idempotency_key_reused, idempotency_key_in_use, key_taken, unavailable, timeout, too_many_requests, internal
+	// Code Stable: invalid_request, unknown_field, body_too_large, unsupported_media_type, invalid_cursor, unauthenticated, permission_denied, cross_site, not_found, no_such_path, no_such_outbox, method_not_allowed, illegal_transition, conflict, precondition_failed, idempotency_key_reused, idempotency_key_in_use, key_taken, rebuild_waits, unavailable, timeout, too_many_requests, internal
 	Code string `json:"code"`
 
 	// CurrentStatus with illegal_transition: the status that was found
@@ -3942,6 +3948,9 @@ type Subscription struct {
 	// Processes that run it
 	Processes int `json:"processes,omitempty,omitzero"`
 
+	// RebuildId with awaitsEmptying, not in lists: the value of emptied that resumes these rebuilds
+	RebuildId string `json:"rebuildId,omitempty,omitzero"`
+
 	// Running up to 20, the longest first
 	Running []RunningHandler `json:"running,omitempty,omitzero"`
 
@@ -4121,7 +4130,10 @@ type TopicRebuild struct {
 	Done   bool   `json:"done"`
 
 	// Earlier with reset: events from before the start, or of types that the consumer has left; likewise
-	Earlier    int64        `json:"earlier,omitempty,omitzero"`
+	Earlier int64 `json:"earlier,omitempty,omitzero"`
+
+	// Emptied with reset: the read model was emptied during this request. A reset is done without it if an earlier request had asked for it, and it has finished since
+	Emptied    bool         `json:"emptied,omitempty,omitzero"`
 	EventTypes []string     `json:"eventTypes"`
 	Purged     []TopicPurge `json:"purged"`
 	Reset      bool         `json:"reset,omitempty,omitzero"`
@@ -4922,6 +4934,9 @@ type DeliveryTo = time.Time
 
 // DeliveryType defines model for DeliveryType.
 type DeliveryType = string
+
+// Emptied defines model for Emptied.
+type Emptied = string
 
 // ErrorCodes defines model for ErrorCodes.
 type ErrorCodes = []string
@@ -5991,6 +6006,9 @@ type PauseSubscriptionParams struct {
 
 // ResumeSubscriptionParams defines parameters for ResumeSubscription.
 type ResumeSubscriptionParams struct {
+	// Emptied confirms that the read models of a waiting rebuild are empty: the subscription's rebuildId, or * for any rebuild. Without it, or after a further rebuild, the answer is 409 rebuild_waits
+	Emptied Emptied `form:"emptied,omitempty" json:"emptied,omitempty,omitzero"`
+
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
