@@ -21,6 +21,7 @@ const (
 	CodeNoOutbox        = "no_such_outbox"
 	CodeTransition      = "illegal_transition" // Problem.CurrentStatus holds the record's status
 	CodeConflict        = "conflict"
+	CodeRebuildWaits    = "rebuild_waits"       // a resume needs ResumeSubscriptionParams.Emptied
 	CodePrecondition    = "precondition_failed" // the record's ETag does not match IfMatch
 	CodeKeyReused       = "idempotency_key_reused"
 	CodeKeyInUse        = "idempotency_key_in_use"

@@ -3,10 +3,14 @@ package ops
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"net/http"
+	"strings"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
@@ -83,16 +87,14 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	if err := from.AddDetails(ctx, &sub, &state, blocked, processes); err != nil {
 		return handler.Out{}, err
 	}
-	if state.Kind == mesh.KindOwner {
-		waiting, err := subscribers.Open(s.Mesh.JetStream(), s.Mesh.Names).AwaitingEmptying(ctx, state.Consumers...)
-		if err != nil {
-			return handler.Out{}, err
-		}
-		clear(facts.Emptying) // the snapshot's are older
-		for _, rebuilt := range waiting {
-			facts.Emptying[rebuilt.Consumer] = true
-			sub.AwaitsEmptying = append(sub.AwaitsEmptying, rebuilt.Consumer)
-		}
+	rebuilds, err := meshaccess.Engine(s.Mesh).Registry.WaitingRebuilds(ctx, &state)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	sub.AwaitsEmptying, sub.RebuildId = describeRebuilds(rebuilds)
+	clear(facts.Emptying) // the snapshot's are older
+	for _, consumer := range sub.AwaitsEmptying {
+		facts.Emptying[consumer] = true
 	}
 	addActivity(&sub, &state, t, facts)
 	subview.Estimate(&sub, t.BacklogFall(sub.Name))
@@ -139,17 +141,39 @@ func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.Pa
 	return handler.Out{Body: subview.Of(&state, s.Failures.Parked())}, nil
 }
 
-// ResumeSubscription ends a subscription's pause.
+// ResumeSubscription ends a subscription's pause. If a rebuild waits, the caller must have emptied the read model for it.
 func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.ResumeSubscriptionParams, client.Action]) (handler.Out, error) {
 	if err := s.CheckSubscription(ctx, r.Name); err != nil {
 		return handler.Out{}, err
 	}
-	state, err := s.Mesh.ResumeSubscription(ctx, r.Name)
+	registry := meshaccess.Engine(s.Mesh).Registry
+	state, err := registry.Destination(ctx, r.Name)
 	if err != nil {
+		return handler.Out{}, err
+	}
+	rebuilds, err := registry.WaitingRebuilds(ctx, &state)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	if consumers, id := describeRebuilds(rebuilds); id != "" && r.Params.Emptied != id && r.Params.Emptied != "*" {
+		return handler.Out{}, problem.New(http.StatusConflict, client.CodeRebuildWaits,
+			"a rebuild waits for the read model of "+strings.Join(consumers, " and ")+" to be emptied, or every event would count twice")
+	}
+	if state, err = registry.ResumeEmptied(ctx, r.Name, rebuilds); err != nil {
 		return handler.Out{}, err
 	}
 	s.Backup.SavePauses(ctx)
 	return handler.Out{Body: subview.Of(&state, s.Failures.Parked())}, nil
+}
+
+// describeRebuilds returns the consumers of waiting rebuilds, and an id that any further rebuild changes.
+func describeRebuilds(rebuilds []subscribers.Subscriber) (consumers []string, id string) {
+	var runs []string
+	for _, s := range rebuilds {
+		consumers = append(consumers, s.Consumer)
+		runs = append(runs, fmt.Sprintf("%s.%d", s.Consumer, s.Run))
+	}
+	return consumers, strings.Join(runs, ",")
 }
 
 // currentFacts counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].

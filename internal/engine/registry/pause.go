@@ -31,19 +31,45 @@ func (reg *Registry) PauseSubscription(ctx context.Context, name string, until t
 
 // ResumeSubscription ends a pause, and lets the rebuilds of the subscription's consumers go on.
 func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
+	s, err := reg.endPause(ctx, name)
+	if err != nil {
+		return s, err
+	}
+	waiting, err := reg.WaitingRebuilds(ctx, &s)
+	return s, errors.Join(err, reg.markResumed(ctx, waiting))
+}
+
+// ResumeEmptied ends a pause, and lets only the given rebuilds go on. One that has begun since they were read gets no
+// events.
+func (reg *Registry) ResumeEmptied(ctx context.Context, name string, emptied []subscribers.Subscriber) (meshtype.SubscriptionState, error) {
+	s, err := reg.endPause(ctx, name)
+	if err != nil {
+		return s, err
+	}
+	return s, reg.markResumed(ctx, emptied)
+}
+
+// WaitingRebuilds returns a subscription's subscribers that wait for an operator to empty their read models.
+func (reg *Registry) WaitingRebuilds(ctx context.Context, s *meshtype.SubscriptionState) ([]subscribers.Subscriber, error) {
+	if s.Kind != meshtype.KindOwner {
+		return nil, nil
+	}
+	return subscribers.In(reg.Checkpoints.Bucket, reg.bus.JS, reg.bus.Names).AwaitingEmptying(ctx, s.Consumers...)
+}
+
+func (reg *Registry) endPause(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if err := reg.refuseChanging(ctx, name); err != nil {
 		return meshtype.SubscriptionState{}, err
 	}
-	s, err := reg.setPause(ctx, name, time.Time{}, "")
-	if err != nil || s.Kind != meshtype.KindOwner {
-		return s, err
-	}
+	return reg.setPause(ctx, name, time.Time{}, "")
+}
+
+func (reg *Registry) markResumed(ctx context.Context, rebuilt []subscribers.Subscriber) (err error) {
 	store := subscribers.In(reg.Checkpoints.Bucket, reg.bus.JS, reg.bus.Names)
-	waiting, err := store.AwaitingEmptying(ctx, s.Consumers...)
-	for _, sub := range waiting {
+	for _, sub := range rebuilt {
 		err = errors.Join(err, store.Mark(ctx, sub.Consumer, subscribers.Marks{Resumed: sub.Run}))
 	}
-	return s, err
+	return err
 }
 
 func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time, by string) (meshtype.SubscriptionState, error) {

@@ -76,7 +76,7 @@ func (w *world) resume(r *reader) bool {
 		}
 	}
 	was := r.stopped
-	_, err := w.admin(w.databases[0]).ResumeSubscription(call(), r.subscription, client.Action{})
+	_, err := w.admin(w.databases[0]).ResumeSubscription(call(), r.subscription, client.Action{}, client.ResumeSubscriptionParams{Emptied: "*"})
 	e, _ := errors.AsType[*client.Error](err)
 	lost := e != nil && e.Status == http.StatusNotFound && was != "being rebuilt" // a rebuild outlives the store
 	if was != "disabled" && (err == nil || lost) {

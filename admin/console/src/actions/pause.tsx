@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
-import { api, ask } from '../api/client';
+import { api, ask, type Schemas } from '../api/client';
+import { Bar } from '../parts/states';
 import { clock, hour, now } from '../time';
 import { list } from '../words';
 import { act } from './act';
@@ -34,19 +35,32 @@ export function pause(name: string, after?: () => void, called = name): void {
   });
 }
 
-/** It reads the subscription first, because a list may not show a rebuild yet. */
-export function resume(name: string, after?: () => void, called = name): void {
-  const asking = (rebuilt: readonly string[]) => askToResume(name, rebuilt, after, called);
-  ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } } })).then((sub) => asking(sub.awaitsEmptying ?? []), () => asking([]));
+type Subscription = Schemas['Subscription'];
+
+/** Undefined after an error. The server refuses a resume that lacks what this would have shown. */
+function read(name: string): Promise<Subscription | undefined> {
+  return ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } } })).catch(() => undefined);
 }
 
-function askToResume(name: string, rebuilt: readonly string[], after: (() => void) | undefined, called: string): void {
-  const rebuild = {
-    text: `Resuming delivers the history of ${list(rebuilt)} again. Unless you have emptied the read model, every event counts twice.`, danger: true, confirm: 'emptied',
+/** It reads the subscription first, because a list may not show a rebuild yet. */
+export function resume(name: string, after?: () => void, called = name): void {
+  const asking = (sub: Subscription | undefined, again: boolean) => {
+    const emptied = sub?.rebuildId;
+    const rebuild = {
+      text: `Resuming delivers the history of ${list(sub?.awaitsEmptying ?? [])} again. Unless you have emptied the read model, every event counts twice.`, danger: true, confirm: 'emptied',
+    };
+    act({
+      title: `Resume ${called}?`, text: 'Waiting events are delivered, and retries continue.', button: `Resume ${called}`, ...(emptied ? rebuild : {}),
+      fields: again && <div role="alert"><Bar shape="failed">Nothing was resumed, because a rebuild has begun meanwhile.</Bar></div>,
+      run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/subscriptions/{name}/resume', {
+        params: { path: { name }, query: emptied ? { emptied } : {}, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {},
+      })),
+      done: { text: `Resumed ${called}` },
+      after: (refused) => {
+        after?.();
+        if (refused?.code === 'rebuild_waits') void read(name).then((fresh) => fresh?.rebuildId && asking(fresh, true));
+      },
+    });
   };
-  act({
-    title: `Resume ${called}?`, text: 'Waiting events are delivered, and retries continue.', button: `Resume ${called}`, ...(rebuilt.length > 0 ? rebuild : {}),
-    run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/subscriptions/{name}/resume', { params: { path: { name }, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {} })),
-    done: { text: `Resumed ${called}` }, ...(after ? { after } : {}),
-  });
+  void read(name).then((sub) => asking(sub, false));
 }

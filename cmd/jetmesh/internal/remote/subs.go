@@ -46,23 +46,33 @@ func NewSubsPause(s *settings.Settings) *cobra.Command {
 
 // NewSubsResume returns `jetmesh subs resume`.
 func NewSubsResume(s *settings.Settings) *cobra.Command {
+	var yes bool
+	var emptied string // the rebuild that the user has answered for
 	resume := action{name: "resume", short: "Resume paused subscribers",
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
-			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.idempotencyKey(id)})
+			sub, err := c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{Emptied: emptied, IdempotencyKey: a.idempotencyKey(id)})
+			if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == client.CodeRebuildWaits {
+				err = &operate.Error{Problem: refused.Problem, Exit: operate.ExitConflict, Advice: "Once you have emptied it, give --yes."}
+			}
+			return sub, err
 		},
 		describe: describeSubscription}
-	var yes bool
 	resume.confirm = func(c *adminCall, name string) error {
-		if yes || !c.canPrompt() { // a script resumes as it always has
+		if yes {
+			emptied = "*"
+		}
+		if yes || !c.canPrompt() {
 			return nil
 		}
-		if sub, err := c.GetSubscription(withoutLink(c.ctx), name); err == nil && len(sub.AwaitsEmptying) > 0 { // after an error, the resume has it too
-			return c.confirm("Resuming delivers the history of " + strings.Join(sub.AwaitsEmptying, " and ") + " again. Have you emptied the read model?")
+		sub, _ := c.GetSubscription(withoutLink(c.ctx), name) // after an error, the server refuses if a rebuild waits
+		emptied = sub.RebuildId
+		if emptied == "" {
+			return nil
 		}
-		return nil
+		return c.confirm("Resuming delivers the history of " + strings.Join(sub.AwaitsEmptying, " and ") + " again. Have you emptied the read model?")
 	}
 	cmd := newAction(s, subscriptionResource, resume)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask whether the read model of a rebuild was emptied")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that you have emptied the read model, if a rebuild waits for that")
 	settings.CommandLineOnly(cmd, "yes")
 	cmd.ValidArgsFunction = CompleteSubscriptions(s)
 	return AddAPIFlags(s, cmd)
