@@ -32,13 +32,15 @@ type Rebuilt struct {
 	Types        []string  `json:"eventTypes"`
 	Start        time.Time `json:"start,omitzero"` // time from which events are delivered again; zero means the oldest
 	Run          int       `json:"run"`            // number of this rebuild's run; 0 while handlers are still running
-	// Done means that the new run has begun, and no event is delivered twice from now on. With Reset, the read model
-	// has been emptied and is filling again. Without Reset, the operator must now empty the read model and resume the
-	// subscription.
+	// Done means that the new run has begun, and no event is delivered twice from now on. Without Reset, the operator
+	// must now empty the read model and resume the subscription.
 	Done    bool     `json:"done"`
 	Waiting []Outbox `json:"waitingFor"` // outboxes that have not applied the rebuild yet
 	Purged  []Purge  `json:"purged"`     // purged events after the start, which cannot be delivered again
 	Reset   bool     `json:"reset,omitempty"`
+	// Emptied means that the read model was emptied during this call, and is filling again. A reset is Done without it
+	// if an earlier call had asked for it, and it has finished since.
+	Emptied bool `json:"emptied,omitempty"`
 	// The next three fields are set only with Reset. Written and Earlier count events whose effects are lost, because
 	// the read model is emptied and the events are not delivered again. Written counts the events that were written
 	// directly to the consumer and still have an outbox row. Earlier counts the published events from before the start,

@@ -53,6 +53,7 @@ func (o Operator) reset(ctx context.Context, result *Rebuilt, owner mesh.Durable
 	if bus.Unreachable(err) && ctx.Err() == nil {
 		return fmt.Errorf("%w: NATS does not answer (%v). The read model may have been emptied, or may be until %s", ErrUnfinished, err, request.Until.Format(time.RFC3339))
 	}
+	result.Emptied = err == nil && request.Run == 0
 	if err == nil && request.Unforced && o.Mesh.Now().Sub(request.AskedAt()) > promptReset {
 		o.warnOfLateWrites(ctx, result, deadline)
 	}

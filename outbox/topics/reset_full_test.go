@@ -121,7 +121,7 @@ func TestResetThatFailsChangesNothingAndGoesOn(t *testing.T) {
 	mended.Store(true)
 	meshtest.Await(t, "the next run", func() bool { return e.count("mesh.outbox where status = 'dispatched'") == 6 })
 	e.expectSeen([2]int{1, 3})
-	if done := e.expectReset(1, topics.RebuildOptions{}); len(done.Warnings) != 1 || !strings.Contains(done.Warnings[0], "nothing was emptied now") {
+	if done := e.expectReset(1, topics.RebuildOptions{}); done.Emptied || len(done.Warnings) != 1 || !strings.Contains(done.Warnings[0], "nothing was emptied now") {
 		t.Errorf("the repeated command has the warnings %q, want one that it only reports the success", done.Warnings)
 	}
 	e.expectReset(2, topics.RebuildOptions{})

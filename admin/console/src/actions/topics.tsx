@@ -95,7 +95,9 @@ export function rebuild(name: string, after: () => void): void {
       }));
       // A conflict keeps the dialog open, and gives the next request a new key.
       if (!result.done) throw new Problem(409, 'conflict', `${capital(result.detail ?? 'the rebuild is not finished')}. Press Rebuild again to continue it.`);
-      done.text = reset ? `The read model of ${name} was emptied, and fills again` : [`${name} is paused. Empty its read model, then resume it`, ...(result.warnings ?? [])].join('. ').replaceAll('..', '.');
+      const outcome = result.emptied ? [`The read model of ${name} was emptied, and fills again.`] : result.reset ? [] : [`${name} is paused. Empty its read model, then resume it.`];
+      done.text = [...outcome, ...(result.warnings ?? [])].join(' ');
+      done.bad = result.reset === true && !result.emptied; // it stays until it is read
       done.then = { word: 'Open', go: () => go(link('subscriptions', result.subscription)) };
     },
     done, after,

@@ -115,9 +115,13 @@ func cancelReset(s *settings.Settings, cmd *cobra.Command, c topicChange, consum
 }
 
 func rebuiltLines(done topics.Rebuilt) []string {
+	const progress = "`jetmesh topics ls` shows how far it is."
 	lines := []string{fmt.Sprintf("%s will get %s again from %s (run %d)", done.Consumer, strings.Join(done.Types, ", "), startText(done.Start), done.Run)}
-	if done.Reset {
-		return slices.Concat(lines, warningLines(done), []string{"Its read model fills again. `jetmesh topics ls` shows how far it is."})
+	switch {
+	case done.Emptied:
+		return slices.Concat(lines, warningLines(done), []string{"Its read model fills again. " + progress})
+	case done.Reset:
+		return append(warningLines(done), fmt.Sprintf("That reset began run %d of %s. %s", done.Run, done.Consumer, progress))
 	}
 	empty := "  1. Empty its read model."
 	if flowstate.IsConsumer(done.Consumer) {
