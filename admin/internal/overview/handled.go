@@ -1,47 +1,83 @@
 package overview
 
 import (
+	"context"
+	"encoding/json"
+	"sync"
 	"time"
 
+	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 
-// A handledMeter turns the durables' counters into events handled per minute. A durable's ack floor cannot be used for
-// that, because one retrying event holds it back. Only the snapshot cache's goroutine uses the meter.
+// A handledMeter turns the processes' counts of successes into events handled per minute. A durable's counters cannot
+// tell a success from a postponement, or from a message that was handed back.
 type handledMeter struct {
-	minute int64
-	peaks  map[string]handledPeak // the highest value of each subscription's counter
+	mu        sync.Mutex
+	current   bool                     // the stored reports have been read
+	processes map[string]processCounts // by the key of the process's record
+	minute    int64                    // that was read last
+	handled   map[string]int64         // since then, by subscription
 }
 
-// A handledPeak is a counter's highest value so far. Counting from the peak avoids counting events twice when the
-// counter dips and recovers.
-type handledPeak struct {
-	created time.Time // when the durable was created
-	value   int64
+type processCounts struct {
+	startedAt time.Time
+	handled   map[string]int64
+}
+
+func newHandledMeter() *handledMeter {
+	return &handledMeter{processes: map[string]processCounts{}, handled: map[string]int64{}}
+}
+
+// follow notes each report until ctx ends. Polling would miss the last one of a process, which it deletes at once.
+func (h *handledMeter) follow(ctx context.Context, m *mesh.Mesh, f streamread.Follower) {
+	f.OnCaughtUp = func(streamread.Moment) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.current = true
+	}
+	records := bucket.Bucket{Documents: mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}}
+	records.Follow(ctx, floors.Process.Key("*"), h.note, f)
+}
+
+func (h *handledMeter) note(key string, record []byte) {
+	var p roster.Process
+	err := json.Unmarshal(record, &p)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err != nil { // it was deleted
+		delete(h.processes, key)
+		return
+	}
+	before, known := h.processes[key]
+	if !known || !before.startedAt.Equal(p.StartedAt) {
+		before = processCounts{p.StartedAt, map[string]int64{}}
+		h.processes[key] = before
+		known = h.current && p.SeenAt.Sub(p.StartedAt) < roster.StaleAfter // an older one's successes may be of any minute
+	}
+	for _, sub := range p.Subscriptions {
+		if more := sub.Handled - before.handled[sub.Name]; more > 0 {
+			before.handled[sub.Name] = sub.Handled
+			if known {
+				h.handled[sub.Name] += more
+			}
+		}
+	}
 }
 
 // read returns how many events each subscription has handled since the previous minute, or nil if that minute was not
 // read.
-func (h *handledMeter) read(m *mesh.Mesh, failures *mesh.View, minute int64, subscriptions []mesh.SubscriptionState) map[string]int64 {
-	var durables []*mesh.Durable
-	for i := range subscriptions {
-		if d := subscriptions[i].Durable; d != nil {
-			durables = append(durables, d)
-		}
-	}
-	counters := failures.Handled(durables)
-	handled, peaks := map[string]int64{}, map[string]handledPeak{}
-	for _, d := range durables {
-		peak := handledPeak{d.Created, counters[d.Subscription]}
-		if old, known := h.peaks[d.Subscription]; !known || old.created.Equal(d.Created) { // a new subscription counts from 0
-			peak.value = max(peak.value, old.value)
-			handled[d.Subscription] = peak.value - old.value
-		}
-		peaks[d.Subscription] = peak
-	}
+func (h *handledMeter) read(minute int64) map[string]int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	handled := h.handled
 	if h.minute != minute-1 {
 		handled = nil
 	}
-	h.minute, h.peaks = minute, peaks
+	h.minute = minute
+	h.handled = map[string]int64{}
 	return handled
 }

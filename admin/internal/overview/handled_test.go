@@ -1,63 +1,42 @@
-//go:build full
-
 package overview
 
 import (
-	"context"
-	"errors"
+	"encoding/json"
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/mesh"
-	"jetmesh/outbox"
+	"jetmesh/internal/natsx/roster"
 )
 
-func TestHandledCountsPastARetryingEvent(t *testing.T) {
+// report gives a meter the record of a process that has run for some time.
+func report(t *testing.T, h *handledMeter, startedAt time.Time, ran time.Duration, subs ...roster.SubscriptionInfo) {
+	t.Helper()
+	record, err := json.Marshal(roster.Process{StartedAt: startedAt, SeenAt: startedAt.Add(ran), Subscriptions: subs})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.note("shop-1", record)
+}
+
+func TestMeterCountsOnlyTheSuccessesOfItsMinute(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	env.Relay(outbox.RelayConfig{})
-	handle := func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		switch id := d.Event.AggregateID; {
-		case id == "permanent":
-			return mesh.Permanent(errors.New("no"))
-		case id == "stuck":
-			return mesh.RetryAfter(time.Hour, errors.New("no"))
-		case id == "flaky" && d.Attempt < 4:
-			return mesh.RetryAfter(time.Millisecond, errors.New("no"))
-		}
-		return nil
-	}
-	ordered := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), handle)
-	ordered.Ordered = true
-	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle), ordered)
-	view := mesh.NewView(m)
-	env.Run("view", view.Run)
-	list := func() []mesh.SubscriptionState {
-		subs, err := m.Subscriptions(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return subs
-	}
-	meshtest.Await(t, "both durables, and the view", func() bool {
-		durables, _ := m.Durables(t.Context())
-		return len(durables) == 2 && !view.Freshness().Stale
-	})
-	var meter handledMeter
-	meter.read(m, view, 10, list()[:1]) // the other one is new in the next minute
-	for _, consumer := range []string{"mail", "ledger"} {
-		for _, id := range []string{"stuck", "permanent", "flaky", "a", "b", "c"} {
-			e := meshtest.Event(consumer)
-			e.AggregateID = id
-			env.Write(e)
+	h, start, minute := newHandledMeter(), time.Now(), int64(10)
+	expect := func(what string, startedAt time.Time, ran time.Duration, reported, want int64) {
+		t.Helper()
+		report(t, h, startedAt, ran, roster.SubscriptionInfo{Name: "mail", Handled: reported})
+		minute++
+		if got := h.read(minute)["mail"]; got != want {
+			t.Errorf("%s: got %d, want %d", what, got, want)
 		}
 	}
-	env.AwaitCount(outbox.StatusDispatched, 8)
-	env.AwaitCount(outbox.StatusFailed, 4)
-	meshtest.Await(t, "4 handled events of each subscription", func() bool {
-		again := meter
-		handled := again.read(m, view, 11, list())
-		return handled["mail"] == 4 && handled["ledger"] == 4
-	})
+	if got := h.read(minute); got != nil {
+		t.Errorf("got %v for the first minute, want it unknown", got)
+	}
+	expect("a stored report", start, time.Second, 100, 0)
+	h.current = true
+	expect("the next report", start, time.Minute, 130, 30)
+	expect("a report that is read again", start, time.Second, 100, 0)
+	h.note("shop-1", nil)
+	expect("a process whose record was lost", start, time.Hour, 5000, 0)
+	expect("a restarted process", start.Add(2*time.Hour), time.Second, 7, 7)
 }

@@ -40,7 +40,7 @@ type rates struct {
 	minutes    map[int64]minuteCounters
 	lastSeq    map[int64]map[string]int64 // seq of the last event, by minute and outbox id
 	lastMinute int64                      // the last minute that this server stored or found stored
-	handled    handledMeter
+	handled    *handledMeter
 }
 
 // A minuteCounters holds the counters' values at the end of one minute.
@@ -48,18 +48,18 @@ type minuteCounters struct {
 	Outbox  string                          `json:"outbox"`  // source id of the outbox that Written refers to
 	Written int64                           `json:"written"` // seq of that outbox's last event
 	Subs    map[string]subscriptionCounters `json:"subs"`
-	// Handled counts each subscription's events in this minute. It is nil if the server had just started.
+	// Handled counts each subscription's events in this minute. It is nil if the server had just started, and the minute
+	// is then not listed.
 	Handled map[string]int64 `json:"handled"`
 	// RunSeconds has the mean run time of the subscriptions that had runs. It may be missing.
 	RunSeconds map[string]float32 `json:"runSeconds,omitempty"`
 }
 
-// subscriptionCounters holds a subscription's messages acked since its durable was created, its failed events, and its
-// pending messages.
+// subscriptionCounters holds an unused number, a subscription's failed events, and its pending messages.
 type subscriptionCounters [3]int64
 
 func newRates(d *handler.Deps, log zerolog.Logger) *rates {
-	return &rates{deps: d, log: log, minutes: map[int64]minuteCounters{}, lastSeq: map[int64]map[string]int64{}}
+	return &rates{deps: d, log: log, handled: newHandledMeter(), minutes: map[int64]minuteCounters{}, lastSeq: map[int64]map[string]int64{}}
 }
 
 // record stores the minute that has just ended, unless another server has already done so.
@@ -74,11 +74,11 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	if _, err := r.deps.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, snap.OwnID.Current()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
-	m.Handled = r.handled.read(r.deps.Mesh, r.deps.Failures, at, snap.Subscriptions)
+	m.Handled = r.handled.read(at)
 	failing, running := r.deps.Failures.Parked(), bySubscription(snap.Processes)
 	for i := range snap.Subscriptions {
 		if sub := &snap.Subscriptions[i]; sub.Durable != nil {
-			m.Subs[sub.Name] = subscriptionCounters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Undelivered())}
+			m.Subs[sub.Name] = subscriptionCounters{0, int64(failing[sub.Name]), int64(sub.Durable.Undelivered())}
 			if pace := subview.PaceOf(sub.Name, running[sub.Name], r.deps.Mesh.Now()); pace != nil && pace.RunSeconds > 0 {
 				m.RunSeconds[sub.Name] = float32(pace.RunSeconds)
 			}
@@ -105,11 +105,12 @@ func bySubscription(processes []roster.Process) map[string][]roster.Process {
 	return by
 }
 
-// run caches the stored rates until ctx ends.
+// run caches the stored rates, and counts the handled events, until ctx ends.
 func (r *rates) run(ctx context.Context) error {
 	follower := streamread.Follower{OnError: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
 	defer following.Wait()
+	following.Go(func() { r.handled.follow(ctx, r.deps.Mesh, follower) })
 	following.Go(func() { r.deps.Bucket.Follow(ctx, writtenKey+">", r.applyLastSeq, follower) })
 	r.deps.Bucket.Follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)
@@ -197,11 +198,10 @@ func (s *Handlers) ListRates(ctx context.Context, r handler.In[client.ListRatesP
 	list := client.RateList{Items: []client.Rate{}}
 	first := time.Now().Unix()/60 - int64(cmp.Or(r.Params.Minutes, 60))
 	for _, at := range slices.Sorted(maps.Keys(s.rates.minutes)) {
-		before, known := s.rates.minutes[at-1]
-		if !known || at <= first {
+		now := s.rates.minutes[at]
+		if _, follows := s.rates.minutes[at-1]; !follows || now.Handled == nil || at <= first {
 			continue
 		}
-		now := s.rates.minutes[at]
 		rate := client.Rate{At: time.Unix(at*60, 0).UTC()}
 		if r.Params.Subscription == "" && own != nil {
 			rate.Written = s.rates.writtenIn(at, own)
@@ -212,11 +212,7 @@ func (s *Handlers) ListRates(ctx context.Context, r handler.In[client.ListRatesP
 			}
 			rate.Failing += int(c[1])
 			rate.Lag += int(c[2])
-			if now.Handled != nil {
-				rate.Handled += int(now.Handled[name])
-			} else if old, known := before.Subs[name]; known { // a recreated durable restarts its counter, so the difference can be negative
-				rate.Handled += int(max(c[0]-old[0], 0))
-			}
+			rate.Handled += int(now.Handled[name])
 		}
 		list.Items = append(list.Items, rate)
 	}

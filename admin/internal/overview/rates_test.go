@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -51,10 +52,11 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	r := s.rates
 	env.Run("rates", r.run)
 	begin := time.Now().Add(-5 * time.Minute)
-	for i, answered := range []uint64{100, 160, 10} { // the durable was made again in the third one
+	for i, handled := range []int64{100, 160, 160} {
+		report(t, r.handled, begin, time.Hour, roster.SubscriptionInfo{Name: "mail", Handled: handled}, roster.SubscriptionInfo{Name: "search", Handled: int64(i)})
 		seen := snapshotAt(t, s, begin.Add(time.Duration(i)*time.Minute))
 		seen.Subscriptions = []mesh.SubscriptionState{
-			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Deliveries: answered, Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search", Deliveries: uint64(i)}}, {Name: "removed"},
+			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search"}}, {Name: "removed"},
 		}
 		r.record(t.Context(), seen)
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/natsx/roster"
 )
 
@@ -83,15 +84,15 @@ func Estimate(sub *client.Subscription, fall *float64) {
 	}
 	perMinute := float64(pace.PerMinute)
 	switch {
-	case fall == nil:
-	case *fall > minFall*perMinute:
-		pace.Trend = Falling
-		perMinute = *fall
-	default:
+	case perMinute == 0 && pace.RunSeconds > 0, fall != nil && *fall <= minFall*perMinute:
 		pace.Trend = NotFalling
 		return
+	case fall != nil:
+		pace.Trend = Falling
+		perMinute = min(perMinute, *fall) // events that fail leave the backlog too
 	}
-	if perMinute > 0 {
+	stalled := sub.Health != nil && sub.Health.State == subhealth.Stalled // the rate is from before the stall
+	if perMinute > 0 && !stalled {
 		pace.CatchUpSeconds = int(math.Ceil(60 * float64(backlog) / perMinute))
 	}
 }

@@ -70,13 +70,18 @@ func (s *Subscription) waitsAsSlow() bool {
 
 // connectionHolders lists who holds the shared connections for which the runner's events wait. It returns nil if none
 // waits, or only for a moment. Events also wait for the pool if it has set the number of their slots, and all are busy.
+// But the pool is not at fault if the subscription holds all of it with calls that hang or fail.
 func (r *runner) connectionHolders(load *roster.Load) roster.ConnectionHolders {
 	waited, busy := r.starvation.hasWaitedLately(), !load.Ordered && load.IsHigh()
+	wasteful := r.load.wastesSlots(load.Slots)
+	isOther := func(h roster.ConnectionHolder) bool { return h.Subscription != r.sub.Name }
 	shares.Lock()
 	defer shares.Unlock()
 	for _, m := range r.sub.members {
 		if waited && len(m.waiting) > 0 || busy && m.wasFullLately() {
-			return m.share.holdersLocked()
+			if holders := m.share.holdersLocked(); !wasteful || slices.ContainsFunc(holders, isOther) {
+				return holders
+			}
 		}
 	}
 	return nil

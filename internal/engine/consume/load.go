@@ -21,6 +21,8 @@ const (
 type loadMeter struct {
 	runs, runTime, handled, handledTime atomic.Int64
 
+	handledBefore int64 // by the runners that this one has replaced
+
 	workedAt atomic.Int64 // [roster.Load.WorkedAt] in Unix nanoseconds; 0 if it is not reported
 
 	mu      sync.Mutex
@@ -31,6 +33,7 @@ type loadSample struct {
 	at                     time.Time
 	busy                   int
 	runs, handled, runTime int64
+	handledTime            int64
 }
 
 func (m *loadMeter) noteRun(took time.Duration, succeeded bool) {
@@ -45,6 +48,9 @@ func (m *loadMeter) noteRun(took time.Duration, succeeded bool) {
 // noteWorking records that the handlers have shown no sign of an outage until now.
 func (r *runner) noteWorking() { r.load.workedAt.Store(r.bus.Now().UnixNano()) }
 
+// allHandled counts the subscription's successes in this process.
+func (m *loadMeter) allHandled() int64 { return m.handledBefore + m.handled.Load() }
+
 // meanRunTime is that of all successes so far, or 0. Runs that hung until they were ended must not make a hang look usual.
 func (m *loadMeter) meanRunTime() time.Duration {
 	return time.Duration(m.handledTime.Load() / max(m.handled.Load(), 1))
@@ -54,7 +60,7 @@ func (m *loadMeter) sample(now time.Time, busy int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.samples = slices.DeleteFunc(m.samples, func(s loadSample) bool { return now.Sub(s.at) > loadWindow })
-	m.samples = append(m.samples, loadSample{now, busy, m.runs.Load(), m.handled.Load(), m.runTime.Load()})
+	m.samples = append(m.samples, loadSample{now, busy, m.runs.Load(), m.handled.Load(), m.runTime.Load(), m.handledTime.Load()})
 }
 
 func (m *loadMeter) read(slots int) *roster.Load {
@@ -86,6 +92,20 @@ func (m *loadMeter) read(slots int) *roster.Load {
 	return load
 }
 
+// wastesSlots reports whether successful runs account for less than half of the time for which slots were busy lately.
+// More slots would then hang or fail too.
+func (m *loadMeter) wastesSlots(slots int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var busy, useful time.Duration
+	for i := 1; i < len(m.samples); i++ {
+		before, s := m.samples[i-1], m.samples[i]
+		busy += time.Duration(min(s.busy, slots)) * s.at.Sub(before.at)
+		useful += time.Duration(s.handledTime - before.handledTime)
+	}
+	return useful < busy/2
+}
+
 // usableSlots is how many calls one tenant, or a subscription without tenants, can have in this process.
 func (r *runner) usableSlots() int {
 	if r.gatherer != nil {
@@ -102,6 +122,7 @@ func (r *runner) usableSlots() int {
 func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.SubscriptionInfo {
 	subs = slices.Clone(subs)
 	for i, r := range pool.listRunners() {
+		subs[i].Handled = r.load.allHandled()
 		if r.order != nil {
 			subs[i].Postponed = r.order.postponed()
 			if r.sub.FairBy != "" { // NATS cannot tell the surplus from the retries
@@ -123,7 +144,7 @@ func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 	for i := range now {
 		was, is := &stored[i], &now[i]
 		waits := len(was.ConnectionHolders)+len(is.ConnectionHolders) > 0
-		if !slices.Equal(was.MissingHandlers, is.MissingHandlers) {
+		if was.Handled != is.Handled || !slices.Equal(was.MissingHandlers, is.MissingHandlers) {
 			return true
 		}
 		// The first success after a pause may end an outage, or prevent its alert.

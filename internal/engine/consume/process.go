@@ -120,6 +120,11 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		case <-ctx.Done():
 			if mayRegister && pool.bus.Conn.IsConnected() {
 				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
+				last := pool.describeWork(p.Subscriptions)
+				if !slices.EqualFunc(p.Subscriptions, last, func(a, b roster.SubscriptionInfo) bool { return a.Handled == b.Handled }) {
+					p.Subscriptions = last
+					_ = pool.registry.Checkpoints.Set(ending, key, withoutWaiting(p)) // only the charts need it
+				}
 				_ = pool.registry.Checkpoints.Delete(ending, key) // if this fails, an admin server removes the record later
 				if cancels.found {
 					_ = pool.registry.Checkpoints.Delete(ending, cancels.key) // likewise

@@ -58,7 +58,9 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner, ready func()) 
 		if sub == nil {
 			return nil
 		}
+		handled := r.load.allHandled()
 		r = newRunner(pool, sub)
+		r.load.handledBefore = handled
 		pool.mu.Lock()
 		pool.runners[slot] = r
 		pool.mu.Unlock()

@@ -42,8 +42,6 @@ type View struct {
 
 	owners  map[string]string // subscriptions by the consumers that they own
 	retries map[string]int    // each subscription's MaxRetries, by floors.Retries
-
-	failures map[string]failureCount // failed attempts, by subscription
 }
 
 // snapshot is the view's in-memory copy of the bucket.
@@ -75,7 +73,7 @@ func New(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadlett
 	v := &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
 		taps: map[string]bool{}, owners: map[string]string{},
-		dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
+		dead: map[string][]uint64{}, retries: map[string]int{},
 	}
 	v.mirror = mirror.New(mirror.Config[snapshot]{Lock: &v.mu, New: newSnapshot, Count: (*snapshot).count})
 	return v
@@ -122,24 +120,20 @@ func (v *View) follow(ctx context.Context) {
 func (v *View) take(msg *streamread.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	old, rec := v.mirror.Target().take(msg)
-	if !v.mirror.Loading() {
-		v.countFailure(old, rec)
-	}
+	rec := v.mirror.Target().take(msg)
 	if rec != nil && v.OnFailedAgain != nil && failedSinceDecision(&rec.Record) {
 		v.OnFailedAgain(rec.DecisionID, ledger.RecordKey(&rec.Record))
 	}
 }
 
-// take applies one message of the bucket. It returns the record before and after; either may be nil.
-func (s *snapshot) take(msg *streamread.Message) (old, rec *cachedRecord) {
+// take applies one message of the bucket. It returns the new record, or nil.
+func (s *snapshot) take(msg *streamread.Message) *cachedRecord {
 	key := strings.Join(strings.Split(msg.Subject, ".")[2:], ".")
-	old = s.records[key]
 	s.drop(key)
-	rec = &cachedRecord{revision: msg.Seq}
+	rec := &cachedRecord{revision: msg.Seq}
 	if strings.Count(key, ".") != 1 || msg.Deleted() || json.Unmarshal(msg.Data, &rec.Record) != nil {
 		s.others[key] = true
-		return old, nil
+		return nil
 	}
 	delete(s.others, key)
 	s.tally.Add(rec.counted())
@@ -147,7 +141,7 @@ func (s *snapshot) take(msg *streamread.Message) (old, rec *cachedRecord) {
 	s.records[key] = rec
 	s.countAgain(&rec.Record, 1)
 	s.names[rec.Subscription] = true
-	return old, rec
+	return rec
 }
 
 // drop forgets the record under a key, if there is one.

@@ -46,9 +46,6 @@ func (m *Mirror[T]) Data() *T { return m.data }
 // Target returns the copy to which messages are applied. It differs from Data during a reload.
 func (m *Mirror[T]) Target() *T { return cmp.Or(m.loading, m.data) }
 
-// Loading reports whether messages go to a copy that readers do not see yet.
-func (m *Mirror[T]) Loading() bool { return m.loading != nil }
-
 // Synced records that Target holds every message that was stored before at, and ends a reload.
 func (m *Mirror[T]) Synced(at streamread.Moment) {
 	m.data = m.Target()

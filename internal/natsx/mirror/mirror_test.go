@@ -56,12 +56,8 @@ func TestReadersKeepTheOldCopyDuringAReload(t *testing.T) {
 	k.OnBegin()
 	k.add("c")
 	k.want(t, "during a reload", false, "a", "b")
-	during := k.Loading()
 	k.sync()
 	k.want(t, "after a reload", false, "c")
-	if !during || k.Loading() {
-		t.Errorf("Loading is %t during a reload and %t after it, want true and false", during, k.Loading())
-	}
 }
 
 func TestStrictMirrorDropsItsCopyAtAReload(t *testing.T) {

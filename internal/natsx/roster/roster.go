@@ -64,6 +64,8 @@ type SubscriptionInfo struct {
 	// SurplusSince is when the oldest event was stored that an ordered subscription holds for a slow tenant's turn.
 	SurplusSince time.Time `json:"surplusSince,omitzero"`
 
+	// Handled counts the runs that have succeeded since the process started.
+	Handled int64 `json:"handled,omitempty"`
 	// Load is nil for webhooks.
 	Load      *Load      `json:"load,omitempty"`
 	Postponed *Postponed `json:"postponed,omitempty"`

@@ -42,7 +42,6 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	switch {
 	case p.Trend == subview.NotFalling:
 		t.Field("backlog", "not catching up")
-	case sub.Health != nil && sub.Health.State == subhealth.Stalled: // the estimate is from before the stall
 	case p.CatchUpSeconds > 0 && p.Trend == subview.Falling:
 		t.Field("backlog", "caught up in about "+roughSpan(float64(p.CatchUpSeconds)))
 	case p.CatchUpSeconds > 0:

@@ -10,7 +10,7 @@ import type { Subscription } from './condition';
 export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
   const p = sub.pace;
   if (!p) return null;
-  const backlog = sub.health?.state === 'stalled' && p.catchUpSeconds ? '' : backlogText(p); // the estimate is from before the stall
+  const backlog = backlogText(p);
   const busy = Math.min(Math.max(p.busy, sub.running?.length ?? 0), p.slots); // runs are reported sooner than the load
   return (
     <section class="sec" aria-label="Pace">
