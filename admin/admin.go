@@ -137,7 +137,7 @@ func (a *Admin) newHandlers() server.Handlers {
 		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Webhooks: hooks,
-		Flows:    &flowops.Handlers{Deps: a.deps},
+		Flows:    &flowops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Map:      meshmap.New(a.deps, snapshots),
 		Overview: overview.New(a.deps, snapshots, a.log),

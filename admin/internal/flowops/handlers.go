@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/mesh"
@@ -24,6 +25,7 @@ const defaultLimit = 50 // flows in a page
 // Handlers implements the admin API's operations on flows. It is also the Prometheus collector of their metrics.
 type Handlers struct {
 	*handler.Deps
+	Snapshots *snapshot.Cache
 
 	latest atomic.Pointer[flowstore.Summary] // the summary from the latest snapshot
 }
@@ -51,7 +53,11 @@ func (s *Handlers) ListFlows(ctx context.Context, r handler.In[client.ListFlowsP
 		return s.listWaiting(ctx, f, p)
 	}
 	rows, next, err := s.Flows().List(ctx, f, cmp.Or(p.Limit, defaultLimit), p.Cursor)
-	return handler.Out{Body: pageOf(rows, next)}, err
+	if err != nil {
+		return handler.Out{}, err
+	}
+	page, err := s.pageOf(ctx, rows, next)
+	return handler.Out{Body: page}, err
 }
 
 func (s *Handlers) listWaiting(ctx context.Context, f flowstore.Filter, p client.ListFlowsParams) (handler.Out, error) {
@@ -60,7 +66,10 @@ func (s *Handlers) listWaiting(ctx context.Context, f flowstore.Filter, p client
 		return handler.Out{}, &mesh.FieldError{Field: "waiting", Reason: "must be a duration such as 0s, 15m or 36h"}
 	}
 	rows, next, err := s.Flows().Waiting(ctx, f, atLeast, cmp.Or(p.Limit, defaultLimit), p.Cursor)
-	page := pageOf(rows, next)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	page, err := s.pageOf(ctx, rows, next)
 	if err != nil || p.Cursor != "" {
 		return handler.Out{Body: page}, err
 	}
@@ -71,12 +80,16 @@ func (s *Handlers) listWaiting(ctx context.Context, f flowstore.Filter, p client
 	return handler.Out{Body: page}, err
 }
 
-func pageOf(rows []flowstore.Row, next string) client.FlowPage {
+func (s *Handlers) pageOf(ctx context.Context, rows []flowstore.Row, next string) (client.FlowPage, error) {
+	sent, err := s.requests(ctx, rows...)
+	x := s.explainer(ctx)
 	page := client.FlowPage{Items: make([]client.Flow, len(rows)), NextCursor: next}
 	for i := range rows {
-		page.Items[i] = flowOf(&rows[i])
+		f := flowOf(&rows[i])
+		f.WaitReason = obstacleOf(&rows[i].Flow, f.Overdue, sent.of(&rows[i].Flow), x).why
+		page.Items[i] = f
 	}
-	return page
+	return page, err
 }
 
 // GetFlow returns one flow with its steps, history and data.
@@ -117,7 +130,7 @@ func (s *Handlers) act(ctx context.Context, id, name, ifMatch, reason string) (h
 	}
 	state := row.State
 	if err == nil && name == flowstate.ActionRetry && row.Allows(name) == nil {
-		action.Resent, err = s.replayRequest(ctx, &row.Flow, action)
+		action.Resent, err = s.replayRequest(ctx, &row, action)
 	}
 	if action.Resent {
 		action.IfVersion = row.Version // the retry must not apply to a later step
@@ -150,8 +163,13 @@ func (s *Handlers) respond(ctx context.Context, id string, row *flowstore.Row, e
 	}
 	d := detailOf(row)
 	// Ignore the error. The flow is worth showing without its request, and an action has already been committed by now.
-	if sent, _ := s.request(ctx, &row.Flow); sent != nil {
+	all, _ := s.requests(ctx, *row)
+	sent := all.of(&row.Flow)
+	blocked := obstacleOf(&row.Flow, d.Overdue, sent, s.explainer(ctx))
+	d.WaitReason = blocked.why
+	if sent != nil {
 		q := requestOf(sent, row.Problem)
+		q.Advice = cmp.Or(blocked.advice, q.Advice)
 		if actor := access.ActorOf(ctx); !actor.May(access.ViewEvents) || !actor.May(access.ViewSagas) {
 			q.Error = ""
 		}

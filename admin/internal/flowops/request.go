@@ -3,39 +3,54 @@ package flowops
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-// request returns the latest event that the flow has sent for its current step, or nil.
-func (s *Handlers) request(ctx context.Context, f *flowstate.Flow) (*outbox.Row, error) {
-	i := f.Current()
-	if i < 0 || f.State.Finished() || f.Steps[i].Key == "" {
-		return nil, nil
-	}
-	step, to := f.Steps[i], f.Steps[i].To
-	switch step.Status {
-	case flowstate.StepWaiting:
-	case flowstate.StepUndoing:
-		to = step.Undo.To
-	default:
-		return nil, nil
-	}
-	page, err := s.Schema.List(ctx, s.DB, outbox.Filter{AggregateID: f.AggregateID, Consumer: to.Consumer, Type: to.Type}, outbox.MaxLimit, "")
-	if err != nil {
-		return nil, fmt.Errorf("find the flow's request: %w", err)
-	}
-	for i := range page.Items {
-		if page.Items[i].Headers[flowstate.HeaderKey] == step.Key {
-			return &page.Items[i], nil
+// requests holds the latest event that each flow has sent for its current step, by the step's key.
+type requests map[string]*outbox.Row
+
+func (s *Handlers) requests(ctx context.Context, flows ...flowstore.Row) (requests, error) {
+	var like []mesh.Event
+	for i := range flows {
+		if e, waits := awaited(&flows[i].Flow); waits {
+			like = append(like, e)
 		}
 	}
-	return nil, nil
+	rows, err := outboxaccess.Private.FlowRequests(ctx, s.Schema, s.DB, like)
+	sent := requests{}
+	for i := range rows {
+		sent[rows[i].Headers[flowstate.HeaderKey]] = &rows[i]
+	}
+	return sent, err
+}
+
+// of returns a flow's request, or nil.
+func (r requests) of(f *flowstate.Flow) *outbox.Row {
+	if e, waits := awaited(f); waits {
+		return r[e.Headers[flowstate.HeaderKey]]
+	}
+	return nil
+}
+
+// awaited describes the request or undo whose answer a flow waits for.
+func awaited(f *flowstate.Flow) (e mesh.Event, waits bool) {
+	i := f.Current()
+	if i < 0 || f.State.Finished() || f.Steps[i].Key == "" {
+		return e, false
+	}
+	step, to := f.Steps[i], f.Steps[i].To
+	if step.Status == flowstate.StepUndoing {
+		to = step.Undo.To
+	}
+	e = mesh.Event{AggregateID: f.AggregateID, Consumer: to.Consumer, Type: to.Type, Headers: map[string]string{flowstate.HeaderKey: step.Key}}
+	return e, step.Status == flowstate.StepWaiting || step.Status == flowstate.StepUndoing
 }
 
 func requestOf(r *outbox.Row, problem string) *client.FlowRequest {
@@ -50,7 +65,7 @@ func requestOf(r *outbox.Row, problem string) *client.FlowRequest {
 		q.Advice = "Retry the flow to send it again."
 	case r.Status != outbox.StatusFailed:
 		q.State = "waiting"
-		q.Advice = "Check that a relay runs, and a handler of subscriber " + r.Consumer + "."
+		q.Advice = "It waits for its turn at subscriber " + r.Consumer + ", or is running there."
 	case r.NextRetryAt != nil:
 		q.State = "retrying"
 		q.Advice = "Fix the handler of subscriber " + r.Consumer + ". The event is retrying."
@@ -75,8 +90,9 @@ func adviceOnHandled(consumer, problem string) string {
 
 // replayRequest replays the flow's request or undo if its delivery has failed. Sending a new event instead would leave
 // the failed one behind as a dead letter.
-func (s *Handlers) replayRequest(ctx context.Context, f *flowstate.Flow, a flowstore.Action) (replayed bool, err error) {
-	sent, err := s.request(ctx, f)
+func (s *Handlers) replayRequest(ctx context.Context, f *flowstore.Row, a flowstore.Action) (replayed bool, err error) {
+	all, err := s.requests(ctx, *f)
+	sent := all.of(&f.Flow)
 	if sent == nil || sent.Status != outbox.StatusFailed {
 		return false, err
 	}

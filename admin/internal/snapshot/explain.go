@@ -26,7 +26,7 @@ const (
 	noRelay        = "no_relay"
 	noSubscription = "no_subscription"
 	noProcess      = "no_process"
-	paused         = "paused"
+	Paused         = "paused"
 	earlierEvent   = "earlier_event"
 	noHandler      = "no_handler"
 	queued         = "queued"
@@ -81,12 +81,35 @@ func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state cl
 		return state, running, why
 	}
 	o := x.ownerOf(r.Consumer)
-	why = x.reason(r, wait, o)
+	return state, running, o.named(x.reason(r, wait, o))
+}
+
+// Obstacle returns why an unsettled row cannot run. A queue, a backoff or a postponement is no obstacle.
+func (x *Explainer) Obstacle(r *outbox.Row) (why client.WaitReason, found bool) {
+	_, _, why = x.Explain(r, eventstate.StoredWait{})
+	if r.Held || why.Code == noRelay || why.Code == noSubscription {
+		return why, true
+	}
+	return x.Stopped(r.Consumer)
+}
+
+// Stopped returns why a consumer's owner takes no events at all.
+func (x *Explainer) Stopped(consumer string) (why client.WaitReason, stopped bool) {
+	o := x.ownerOf(consumer)
+	if o == nil || !x.snap.IsCurrent(NATSServer) {
+		return why, false
+	}
+	why, stopped = x.stop(consumer, o)
+	return o.named(why), stopped
+}
+
+// named adds the subscription to a reason, if there is one that the caller may view.
+func (o *owner) named(why client.WaitReason) client.WaitReason {
 	if o != nil && o.visible {
 		why.Subscription = o.Name
 		why.Service = o.service
 	}
-	return state, running, why
+	return why
 }
 
 // postponement leaves out the handler's reason. That is the event's error, which not every caller may read.
@@ -169,9 +192,9 @@ func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stop
 	c, stopped := o.health.Find(subhealth.Paused, subhealth.Disabled)
 	switch {
 	case stopped && c.State == subhealth.Disabled:
-		return client.WaitReason{Code: paused, Text: "The webhook endpoint of " + consumer + " is disabled."}, true
+		return client.WaitReason{Code: Paused, Text: "The webhook endpoint of " + consumer + " is disabled."}, true
 	case stopped:
-		why = client.WaitReason{Code: paused, Text: "The subscriber " + consumer + " is paused"}
+		why = client.WaitReason{Code: Paused, Text: "The subscriber " + consumer + " is paused"}
 		if o.visible && o.Durable.Paused {
 			why.By = subview.PausedBy(o.SubscriptionState)
 			why.Until = o.Durable.PausedUntil.UTC()

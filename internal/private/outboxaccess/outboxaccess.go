@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -28,6 +29,9 @@ var Private = sibling.Outbox.(interface {
 	InTx(ctx context.Context, db outbox.Beginner, fn func(pgx.Tx) error) error
 	// Waits returns why rows wait for another run, by their seq. It leaves out the rows that do not say.
 	Waits(ctx context.Context, s outbox.Schema, db outbox.Querier, seqs []int64) (map[int64]eventstate.StoredWait, error)
+	// FlowRequests returns, without its payload, the latest row that has each event's aggregate id, consumer, type and
+	// flow key.
+	FlowRequests(ctx context.Context, s outbox.Schema, db outbox.Querier, like []mesh.Event) ([]outbox.Row, error)
 	// CopyNotes copies a consumer's inbox notes from one subscription to another, in the operator's database.
 	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
 	// RecordedOutbox returns what the metadata of an outcomes durable says about the outbox and its relay.

@@ -71,6 +71,9 @@ func (s *Shop) Mend() { s.mended.Store(true) }
 // Done returns a flow that is done.
 func (s *Shop) Done(id string) string { return s.start(id, "paid", "done", "") }
 
+// Started returns a flow that waits for stock.reserve. Pause the subscriber depot first.
+func (s *Shop) Started(id string) string { return s.start(id, "paid", "running", reserve.Type) }
+
 // Waiting returns a flow that waits an hour for payment.collect.
 func (s *Shop) Waiting(id string) string { return s.start(id, "later", "running", collect.Type) }
 

@@ -23,7 +23,7 @@ function causeOf(why: Reason, outbox: string | undefined): { to: string; word: s
   return why.code === 'no_subscription' && may('outbox:subscription:view') ? { to: link('map', { show: 'unhandled' }), word: 'View unhandled types' } : undefined;
 }
 
-function phraseOf(why: Reason): string {
+export function phraseOf(why: Reason): string {
   const who = displayName(why.subscription ?? 'its subscriber');
   switch (why.code) {
     case 'no_relay': return 'no relay is active';

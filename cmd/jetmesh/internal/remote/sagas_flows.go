@@ -40,8 +40,8 @@ func newFlowsList(s *settings.Settings) *cobra.Command {
 			shown: []operate.Column{idColumn, operate.Cut("STATE", 20), operate.Cut("NAME", 10), aggregateColumn, operate.Cut("STEP", 10),
 				operate.Cut("WAITS FOR", 14).Optional(2), operate.Cut("CAUSE", 14).Optional(1), operate.Whole("SINCE"), operate.Whole("DUE").Optional(3)},
 			row: func(f client.Flow) []any {
-				return []any{f.Id, sagaCell(flowCondition(string(f.State), f.Problem, f.Overdue)), f.Since, f.Step, f.AggregateId, f.WaitsFor, f.Name, f.DueAt,
-					operate.Clip(cmp.Or(f.Error, f.Cause), 60)}
+				return []any{f.Id, flowCell(&f), f.Since, f.Step, f.AggregateId, f.WaitsFor, f.Name, f.DueAt,
+					operate.Clip(cmp.Or(f.Error, f.WaitReason.Text, f.Cause), 60)}
 			},
 		}.run(c, p)
 		if err == nil {
@@ -75,6 +75,16 @@ func (c *adminCall) printStepCounts(steps []client.FlowStepCount) error {
 		table.Row(s.Name, string(s.State), s.Step, s.Count, s.Since)
 	}
 	return table.Flush()
+}
+
+// flowCell shows an obstacle only to a person. A script's states are those of --state.
+func flowCell(f *client.Flow) operate.DualText {
+	cell := sagaCell(flowCondition(string(f.State), f.Problem, f.Overdue))
+	if f.WaitReason.Code != "" && cell.Piped == string(f.State) {
+		cell.Terminal = "blocked"
+		cell.Tone = operate.Amber
+	}
+	return cell
 }
 
 // flowCondition returns a flow's state, or else why it needs an operator.
@@ -129,6 +139,9 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 	t.Field("aggregate", aggregateName(d.AggregateType, d.AggregateId))
 	t.Field("state", flowStatus(&d)+", for "+max(time.Since(d.Since), 0).Round(time.Second).String())
 	t.Field("waits for", d.WaitsFor)
+	if d.WaitReason.Text != "" {
+		t.Field("blocked", d.WaitReason.Text)
+	}
 	t.Field("due", d.DueAt)
 	t.Field("cause", d.Cause)
 	t.Field("error", d.Error)

@@ -11,6 +11,7 @@ import { Code } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
+import { whySentence } from '../../parts/why';
 import { link, place } from '../../router';
 import { caller } from '../../session';
 import { clock, second } from '../../time';
@@ -33,7 +34,7 @@ export function FlowView({ id, changed }: { id: string; changed: () => void }): 
   return (
     <Pane
       name={flow ? `${flow.name} for ${flow.aggregateId}` : 'Flow'} title={flow && <>{flow.name} <span class="faint">for {flow.aggregateId}</span></>}
-      text={flow && <p class="dim flow-text">{sentence(flow)}</p>} back={{ href: link('flows', Object.fromEntries(place.value.query)), word: 'Flows' }} live={live}
+      text={flow && <p class="dim flow-text">{sentence(flow)}{flow.waitReason && <> {whySentence(flow.waitReason)}</>}</p>} back={{ href: link('flows', Object.fromEntries(place.value.query)), word: 'Flows' }} live={live}
     >
       <Elsewhere id={id} of="flows" missing={!flow && live.error?.status === 404}>
         <Part live={live} what="this flow">{({ value, etag }) => <Detail flow={value} etag={etag} after={after} />}</Part>
@@ -48,7 +49,7 @@ function sentence(f: Flow): string {
   if (flagged(f)) return `Flagged: ${f.error ?? 'its books may not balance'}. Settle that, then resolve the flow.`;
   let next = f.steps.some((s) => s.name === f.step && s.kind === 'sleep') ? `It wakes at ${due}.` : `The deadline is ${due}.`;
   if (f.problem) next = `It is stalled: ${f.error ?? ''}. The next attempt is at ${due}.`;
-  if (f.overdue) next = `It was due at ${due}: check the relay, and the service that runs the flow.`;
+  if (f.overdue) next = f.waitReason ? `It was due at ${due}.` : `It was due at ${due}: check the relay, and the service that runs the flow.`;
   switch (f.state) {
     case 'running': return `Waiting ${waited(f)} for ${step}. ${next}`;
     case 'undoing': return `Undoing ${step} for ${waited(f)}, because ${f.cause ?? ''}. ${next}`;

@@ -1,5 +1,6 @@
 import type { Schemas } from '../../api/client';
 import type { IconName, Shape } from '../../parts/icon';
+import { phraseOf } from '../../parts/why';
 import { now, second, span } from '../../time';
 
 export type Flow = Schemas['Flow'];
@@ -12,7 +13,8 @@ export function flagged(flow: Flow): boolean {
 }
 
 export function shapeOf(flow: Flow): Shape {
-  return flow.overdue === true || (flow.problem && flow.state !== 'dead') ? 'failed' : (shapes[flow.state] ?? 'pending');
+  if (flow.waitReason?.code === 'request_exhausted') return 'dead';
+  return flow.overdue === true || flow.waitReason || (flow.problem && flow.state !== 'dead') ? 'failed' : (shapes[flow.state] ?? 'pending');
 }
 
 /** How long the current step or undo has waited, or the flow has been dead. */
@@ -20,10 +22,16 @@ export function waited(flow: Flow): string {
   return span(Math.max(now.value - Date.parse(flow.since), second / 10));
 }
 
+const obstacles: Record<string, string> = { request_exhausted: 'request exhausted', request_skipped: 'request skipped', earlier_event: 'request held' };
+
+function obstacle(why: Schemas['WaitReason']): string {
+  return obstacles[why.code] ?? phraseOf(why);
+}
+
 /** A flow's state in a few words, for a list. */
 export function summary(flow: Flow): string {
   if (flagged(flow)) return `flagged: ${flow.error ?? flow.state}`;
-  const stuck = flow.overdue ? 'overdue, ' : flow.problem ? 'stalled, ' : '';
+  const stuck = flow.overdue ? 'overdue, ' : flow.problem ? 'stalled, ' : flow.waitReason ? `${obstacle(flow.waitReason)}, ` : '';
   switch (flow.state) {
     case 'running': return `${stuck}waiting ${waited(flow)} for ${flow.step ?? 'its last transaction'}`;
     case 'undoing': return `${stuck}undoing ${flow.step ?? ''} for ${waited(flow)}`;
