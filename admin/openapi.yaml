@@ -2914,7 +2914,7 @@ paths:
       summary: "The requests in which an id occurs, each as a tree of events, their handlers, and the events that those wrote"
       description: >-
         Shows the latest 10 traces, and of each up to 200 written, 200 published and 200 scheduled events for each outbox.
-        With outbox=* the tree crosses all outboxes.
+        Of a request it shows the id's own steps, and those that led to them. With outbox=* the tree crosses all outboxes.
       x-permission: outbox:event:view
       parameters:
         - {$ref: '#/components/parameters/TraceKey'}
@@ -3028,7 +3028,7 @@ components:
     AggregateType: {name: aggregateType, in: query, schema: {type: string, minLength: 1, maxLength: 256}}
     AggregateId: {name: aggregateId, in: query, schema: {type: string, minLength: 1, maxLength: 256}}
     IdempotencyKey: {name: idempotencyKey, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
-    TraceIds: {name: traceId, in: query, description: 'also show this trace; may be repeated. With outbox=*, naming the id''s traces saves a round of requests', schema: {type: array, minItems: 1, maxItems: 10, items: {type: string, minLength: 1, maxLength: 128}}}
+    TraceIds: {name: traceId, in: query, description: 'also show this trace, with all its steps; may be repeated. With outbox=*, naming the id''s traces saves a round of requests', schema: {type: array, minItems: 1, maxItems: 10, items: {type: string, minLength: 1, maxLength: 128}}}
     TraceId: {name: traceId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     CreatedFrom: {name: createdFrom, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     CreatedTo: {name: createdTo, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
@@ -3186,6 +3186,7 @@ components:
             They are not in waiting, since GET events and bulk actions cannot reach them. GET published-events shows them as not copied.
         listed: {type: boolean, description: 'false for taps and webhook queues, whose events have no rows: no list has what these counts count'}
         atLeast: {type: array, description: 'the names of the counts that may be higher, because counting stopped or an outbox did not answer', items: {type: string}}
+        incomplete: {type: boolean, description: 'NATS or Postgres has not answered in time: the counts may be old, and 0 means unknown'}
         asked: {type: array, description: 'of GET event-counts with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     Service:
       type: object
@@ -3280,6 +3281,7 @@ components:
         errorCode: {type: string}
         errorMessage: {type: string}
         stack: {type: string, description: 'of a panic, whose message stands in errorMessage'}
+        omittedBefore: {type: integer, description: 'failed attempts right before this one that the list lacks'}
     Freshness:
       type: object
       description: How old the failure ledger's view is that answered
@@ -3354,6 +3356,7 @@ components:
             records: {type: array, description: 'what failed, by subscription: the owner and the taps', items: {$ref: '#/components/schemas/FailureRecord'}}
             deadLetters: {type: array, items: {type: integer, format: int64}}
             publishedId: {type: string, description: id of the published event that this event is a copy of}
+            markedBy: {type: string, description: 'the operator who marked it as handled or failed, if that is its status now'}
             incomplete: {type: array, description: 'the parts that NATS could not supply; the rest comes from Postgres', items: {type: string}}
     EventPage:
       type: object
@@ -3603,6 +3606,7 @@ components:
         total: {type: integer}
         retryable: {type: integer, description: 'of total: they go on by themselves'}
         exhausted: {type: integer, description: 'of total: they wait for a person'}
+        replaced: {type: integer, description: 'of total: an edited copy has taken their place, so they cannot be replayed. Counted in the smallest skipped groups, up to 2,000 events'}
         postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
         planned: {type: integer, description: 'of retryable: postponed by their handler, which is no failure; absent if 0'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
@@ -3651,7 +3655,8 @@ components:
             attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
             epoch: {type: integer}
             leaseUntil: {type: string, format: date-time}
-            decidedBy: {type: string}
+            markedBy: {type: string, description: 'the operator who marked it as handled or failed, or took it over, if that is its status now'}
+            decidedBy: {type: string, description: 'who made the latest decision, which may be a replay'}
             reason: {type: string}
             trimmed: {type: boolean, description: 'it succeeded long ago, and the bucket of commands was half full: only id, status, consumer, type, aggregate and times are left'}
     CommandPage:
@@ -4110,6 +4115,7 @@ components:
         id: {type: string}
         kind: {type: string, enum: [replay-events, replay-commands, replay-dead-letters, skip-events, fail-events, dispatch-events, skip-commands, fail-commands, succeed-commands, discard-dead-letters, replay-webhooks, erase-aggregate]}
         state: {type: string, enum: [running, succeeded, cancelled, paused], description: 'succeeded only means that the job ran to its end: see result'}
+        stopping: {type: boolean, description: 'it is paused or cancelled, but its last step may be under way, so its counts may still grow'}
         result:
           type: string
           enum: [complete, partial, refused, cancelled]
@@ -4658,6 +4664,7 @@ components:
         planned: {type: integer, description: 'of retrying: postponed by their handler, which is no failure; absent if 0'}
         exhausted: {type: integer}
         skipped: {type: integer}
+        incomplete: {type: boolean, description: 'NATS or Postgres has not answered in time: the counts may be old, and 0 means unknown'}
     MeshCounts:
       type: object
       description: >-
@@ -5132,6 +5139,7 @@ components:
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
         waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters'}
+        waitingUnknown: {type: boolean, description: waiting could not be read from NATS}
         warnings: {type: array, items: {type: string}, description: 'in the answer to a change: why the endpoint may not work as expected, or which reports were cleared'}
         tenant: {type: string}
         allTenants: {type: boolean}
@@ -5347,7 +5355,9 @@ components:
         ofCommand: {type: boolean, description: a command or its handler}
         tap: {type: boolean, description: 'a tap. It is listed only if it failed or wrote an event'}
         matches: {type: boolean, description: 'the record has the id or key that was asked for'}
-        state: {type: string, description: 'such as pending, handled, retrying or exhausted. A request has the most urgent state of its steps'}
+        own: {type: boolean, description: 'the step belongs to the id that was asked for, or follows from such a step'}
+        narrowed: {type: boolean, description: 'of a request: it has other steps too, which are left out. Its state and tookMs are those of the own steps'}
+        state: {type: string, description: 'such as pending, handled, retrying, exhausted or replaced. A request has the most urgent state of its steps'}
         at: {type: string, format: date-time, description: 'when an event was written or fell due, or a handler''s last attempt started'}
         notBefore: {type: string, format: date-time, description: when a scheduled event falls due}
         waitedMs: {type: number, description: 'of a handler: from the event''s write to the last attempt, or to now before the first'}

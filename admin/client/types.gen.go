@@ -1083,7 +1083,10 @@ type Attempt struct {
 	ErrorMessage string  `json:"errorMessage,omitempty,omitzero"`
 	Generation   int     `json:"generation,omitempty,omitzero"`
 	Instance     string  `json:"instance,omitempty,omitzero"`
-	Outcome      string  `json:"outcome,omitempty,omitzero"`
+
+	// OmittedBefore failed attempts right before this one that the list lacks
+	OmittedBefore int    `json:"omittedBefore,omitempty,omitzero"`
+	Outcome       string `json:"outcome,omitempty,omitzero"`
 
 	// Stack of a panic, whose message stands in errorMessage
 	Stack     string    `json:"stack,omitempty,omitzero"`
@@ -1412,13 +1415,15 @@ type CommandBatch struct {
 
 // CommandDetail defines model for CommandDetail.
 type CommandDetail struct {
-	AggregateId    string            `json:"aggregateId,omitempty,omitzero"`
-	AggregateType  string            `json:"aggregateType,omitempty,omitzero"`
-	Attempts       []Attempt         `json:"attempts,omitempty,omitzero"`
-	CommandType    string            `json:"commandType"`
-	Consumer       string            `json:"consumer"`
-	ContentType    string            `json:"contentType,omitempty,omitzero"`
-	CreatedAt      time.Time         `json:"createdAt"`
+	AggregateId   string    `json:"aggregateId,omitempty,omitzero"`
+	AggregateType string    `json:"aggregateType,omitempty,omitzero"`
+	Attempts      []Attempt `json:"attempts,omitempty,omitzero"`
+	CommandType   string    `json:"commandType"`
+	Consumer      string    `json:"consumer"`
+	ContentType   string    `json:"contentType,omitempty,omitzero"`
+	CreatedAt     time.Time `json:"createdAt"`
+
+	// DecidedBy who made the latest decision, which may be a replay
 	DecidedBy      string            `json:"decidedBy,omitempty,omitzero"`
 	Epoch          int               `json:"epoch,omitempty,omitzero"`
 	ErrorCode      string            `json:"errorCode,omitempty,omitzero"`
@@ -1429,8 +1434,11 @@ type CommandDetail struct {
 	LeaseUntil     time.Time         `json:"leaseUntil,omitempty,omitzero"`
 	LockedAt       time.Time         `json:"lockedAt,omitempty,omitzero"`
 	LockedBy       string            `json:"lockedBy,omitempty,omitzero"`
-	MaxRetries     int               `json:"maxRetries"`
-	NextRetryAt    time.Time         `json:"nextRetryAt,omitempty,omitzero"`
+
+	// MarkedBy the operator who marked it as handled or failed, or took it over, if that is its status now
+	MarkedBy    string    `json:"markedBy,omitempty,omitzero"`
+	MaxRetries  int       `json:"maxRetries"`
+	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
 	// NotBefore of a delayed command
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
@@ -1800,6 +1808,9 @@ type Counts struct {
 	// InFlight delivered and not answered
 	InFlight int `json:"inFlight"`
 
+	// Incomplete NATS or Postgres has not answered in time: the counts may be old, and 0 means unknown
+	Incomplete bool `json:"incomplete,omitempty,omitzero"`
+
 	// Pending not delivered yet; of a webhook queue, also those in flight or blocked
 	Pending int `json:"pending"`
 
@@ -2092,6 +2103,9 @@ type EventCounts struct {
 	// Handled absent if 0
 	Handled int `json:"handled,omitempty,omitzero"`
 
+	// Incomplete NATS or Postgres has not answered in time: the counts may be old, and 0 means unknown
+	Incomplete bool `json:"incomplete,omitempty,omitzero"`
+
 	// Listed false for taps and webhook queues, whose events have no rows: no list has what these counts count
 	Listed bool `json:"listed"`
 
@@ -2138,9 +2152,12 @@ type EventDetail struct {
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
 	// Incomplete the parts that NATS could not supply; the rest comes from Postgres
-	Incomplete  []string  `json:"incomplete,omitempty,omitzero"`
-	LockedAt    time.Time `json:"lockedAt,omitempty,omitzero"`
-	LockedBy    string    `json:"lockedBy,omitempty,omitzero"`
+	Incomplete []string  `json:"incomplete,omitempty,omitzero"`
+	LockedAt   time.Time `json:"lockedAt,omitempty,omitzero"`
+	LockedBy   string    `json:"lockedBy,omitempty,omitzero"`
+
+	// MarkedBy the operator who marked it as handled or failed, if that is its status now
+	MarkedBy    string    `json:"markedBy,omitempty,omitzero"`
 	MaxRetries  int       `json:"maxRetries"`
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
@@ -2464,6 +2481,9 @@ type FailureGroup struct {
 
 	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
 	Postponed int `json:"postponed"`
+
+	// Replaced of total: an edited copy has taken their place, so they cannot be replayed. Counted in the smallest skipped groups, up to 2,000 events
+	Replaced int `json:"replaced,omitempty,omitzero"`
 
 	// Retryable of total: they go on by themselves
 	Retryable int `json:"retryable"`
@@ -2838,7 +2858,10 @@ type Job struct {
 
 	// State succeeded only means that the job ran to its end: see result
 	State JobState `json:"state"`
-	Total int      `json:"total"`
+
+	// Stopping it is paused or cancelled, but its last step may be under way, so its counts may still grow
+	Stopping bool `json:"stopping,omitempty,omitzero"`
+	Total    int  `json:"total"`
 
 	// Undercounted the job was cancelled after its server had died: done, replayed and refusedCount may lack the last steps
 	Undercounted bool      `json:"undercounted,omitempty,omitzero"`
@@ -4331,6 +4354,9 @@ type TraceNode struct {
 	// Name the trace id of a request, the type of an event or command, the consumer or tap of a handler
 	Name string `json:"name,omitempty,omitzero"`
 
+	// Narrowed of a request: it has other steps too, which are left out. Its state and tookMs are those of the own steps
+	Narrowed bool `json:"narrowed,omitempty,omitzero"`
+
 	// NotBefore when a scheduled event falls due
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
 
@@ -4339,6 +4365,9 @@ type TraceNode struct {
 
 	// Outbox with outbox=*: the outbox that has the event
 	Outbox string `json:"outbox,omitempty,omitzero"`
+
+	// Own the step belongs to the id that was asked for, or follows from such a step
+	Own bool `json:"own,omitempty,omitzero"`
 
 	// Parent the id of the step that led to this one; absent for a request
 	Parent string `json:"parent,omitempty,omitzero"`
@@ -4352,7 +4381,7 @@ type TraceNode struct {
 	// RecordId the id of the event or command. A subscriber has that of its copy, if the copy exists
 	RecordId string `json:"recordId,omitempty,omitzero"`
 
-	// State such as pending, handled, retrying or exhausted. A request has the most urgent state of its steps
+	// State such as pending, handled, retrying, exhausted or replaced. A request has the most urgent state of its steps
 	State string `json:"state,omitempty,omitzero"`
 
 	// Tap a tap. It is listed only if it failed or wrote an event
@@ -4635,6 +4664,9 @@ type WebhookEndpoint struct {
 
 	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters
 	Waiting int `json:"waiting,omitempty,omitzero"`
+
+	// WaitingUnknown waiting could not be read from NATS
+	WaitingUnknown bool `json:"waitingUnknown,omitempty,omitzero"`
 
 	// Warnings in the answer to a change: why the endpoint may not work as expected, or which reports were cleared
 	Warnings []string `json:"warnings,omitempty,omitzero"`
@@ -6021,7 +6053,7 @@ type SetTopicRetentionParams struct {
 
 // TraceTreeParams defines parameters for TraceTree.
 type TraceTreeParams struct {
-	// TraceId also show this trace; may be repeated. With outbox=*, naming the id's traces saves a round of requests
+	// TraceId also show this trace, with all its steps; may be repeated. With outbox=*, naming the id's traces saves a round of requests
 	TraceId TraceIds `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
 }
 
