@@ -165,7 +165,6 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	if doc, err := s.Jobs.runner.Pause(t.Context(), begun.Id, true); err != nil || s.Bulk.JobOf(doc).State != jobs.StatePaused {
 		t.Errorf("got %+v, %v; want a paused job", doc, err)
 	}
-	awaitHeartbeat(t, s.Jobs.runner, begun.Id)
 	close(halt)
 	meshtest.Await(t, "the job to be free", func() bool {
 		doc, _, err := s.Jobs.runner.Load(t.Context(), begun.Id)
@@ -173,8 +172,8 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	})
 	stop()
 	var chunk jobs.Chunk
-	if _, _, err := s.Jobs.runner.Get(t.Context(), jobs.ChunkKey(jobs.Key(begun.Id), 0), &chunk); err != nil || chunk.Done < 9 || chunk.Done > 10 || chunk.Done+len(chunk.Targets) != 30 {
-		t.Fatalf("%d are done and %d left, %v; want 9 or 10 done, and 30 in all", chunk.Done, len(chunk.Targets), err)
+	if _, _, err := s.Jobs.runner.Get(t.Context(), jobs.ChunkKey(jobs.Key(begun.Id), 0), &chunk); err != nil || chunk.Done != 9 || chunk.Done+len(chunk.Targets) != 30 {
+		t.Fatalf("%d are done and %d left, %v; want 9 done, and 30 in all", chunk.Done, len(chunk.Targets), err)
 	}
 	for i, left := range chunk.Targets {
 		if left.ID != chosen[chunk.Done+i] {

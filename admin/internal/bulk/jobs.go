@@ -174,7 +174,7 @@ func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
 		Total: doc.Total, Done: done, Replayed: replayed, RefusedCount: refused, Undercounted: doc.Interrupted && doc.Canceled,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
-		Result: doc.Result(), Outbox: cmp.Or(s.OutboxNames()[doc.Outbox], doc.OutboxName), Selection: doc.Selection, Erasure: doc.Erasure,
+		Stopping: doc.Stopping(s.Mesh.Now()), Result: doc.Result(), Outbox: cmp.Or(s.OutboxNames()[doc.Outbox], doc.OutboxName), Selection: doc.Selection, Erasure: doc.Erasure,
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -22,7 +21,7 @@ func (j *Runner) Cancel(ctx context.Context, id string) (Job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *Job) bool {
 		// If no live process runs the job, end it here: its outbox may have no other server that would do so.
 		now := j.Bucket.Mesh.Now().UTC()
-		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < upkeep.JobStalledAfter
+		held := doc.held(now)
 		if doc.Canceled && held {
 			return false
 		}

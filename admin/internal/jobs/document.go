@@ -64,6 +64,16 @@ type Job struct {
 // Finished reports whether the job has ended, by running to its end or by being cancelled.
 func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
 
+// held reports whether a live process runs the job.
+func (j *Job) held(now time.Time) bool {
+	return j.Holder != "" && now.Sub(j.UpdatedAt) < upkeep.JobStalledAfter
+}
+
+// Stopping reports whether the job is paused or cancelled, but may still be in its last step.
+func (j *Job) Stopping(now time.Time) bool {
+	return (j.Paused || j.Canceled) && !j.Finished() && j.held(now)
+}
+
 // Counts returns the job's counts, including the current chunk.
 func (j *Job) Counts() (done, replayed, refused int) {
 	return j.Done + j.Partly, j.Replayed + j.Partly - j.PartlyRefused, j.Refused + j.PartlyRefused

@@ -219,20 +219,24 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 	}
 	todo := chunk.Targets
 	for len(todo) > 0 && !w.canceled() {
+		part := todo[:min(step, len(todo))]
+		if w.limiter != nil && !w.paused() {
+			w.Sleep(ctx, w.limiter.ReserveN(time.Now(), len(part)).Delay())
+		}
+		if ctx.Err() != nil {
+			return chunk, context.Cause(ctx)
+		}
+		// The save learns of a pause or a cancel, so no step begins after one.
+		if err := w.retryUntilDone(ctx, "note progress", func() error { return w.save(ctx, func(*Job) {}) }); err != nil {
+			return chunk, err
+		}
+		if w.canceled() {
+			break
+		}
 		if w.paused() { // the remaining targets are processed after the pause
 			ended.Ended = false
 			ended.Targets = todo
 			break
-		}
-		part := todo[:min(step, len(todo))]
-		if w.limiter != nil {
-			w.Sleep(ctx, w.limiter.ReserveN(time.Now(), len(part)).Delay())
-			if w.canceled() {
-				break
-			}
-		}
-		if ctx.Err() != nil {
-			return chunk, context.Cause(ctx)
 		}
 		left, err := w.step(ctx, part, &ended)
 		w.mu.Lock()

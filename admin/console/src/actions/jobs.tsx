@@ -42,7 +42,7 @@ function titleOf(job: Job): string {
   const [doing, did, noun] = deeds[job.kind];
   if (job.result === 'refused') return refusedOf(job) > 0 ? `Nothing ${did}: ${count(refusedOf(job), noun)} refused` : `No replay needed: ${count(job.total, noun)} already handled`;
   if (job.result === 'partial') return capital(`${did} ${number(job.replayed)} of ${count(job.total, noun)}`);
-  const verb = job.state === 'succeeded' ? did : job.state === 'cancelled' ? `stopped ${doing}` : doing;
+  const verb = job.state === 'succeeded' ? did : job.state === 'cancelled' && !job.stopping ? `stopped ${doing}` : doing;
   return capital(`${verb} ${count(job.total, noun)}`);
 }
 
@@ -69,13 +69,13 @@ export function JobView({ job, changed, namesOutbox, alone }: { job: Job; change
       <div class="job-top">
         <a href={page}><b class={job.result === 'refused' && refused > 0 ? 'is-dead' : ''}>{titleOf(job)}</b></a>
         <span class="end">
-          {job.undercounted && 'at least '}{number(job.result === 'refused' || job.result === 'partial' ? job.replayed + handled : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
+          {job.undercounted && 'at least '}{number(job.result === 'refused' || job.result === 'partial' ? job.replayed + handled : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' ? (job.stopping ? ', pausing' : ', paused') : job.stopping && ', cancelling'}
         </span>
         {(running || job.state === 'paused') && (may('outbox:job:update') || (maySome('outbox:job:update') && (!may('outbox:job:view') || job.by === me.value?.name))) && (
-          <>
+          <span class="btns">
             <button class="btn btn-quiet" type="button" onClick={() => void control(running ? 'pause' : 'resume')}>{running ? <><Icon name="pause" />Pause</> : 'Resume'}</button>
             <button class="btn btn-quiet" type="button" onClick={() => void control('cancel')}>Cancel</button>
-          </>
+          </span>
         )}
       </div>
       <p class="dim job-facts">

@@ -48,8 +48,10 @@ function AllJobs(): JSX.Element {
 }
 
 function atWork(jobs: readonly Job[]): string {
-  const works = jobs.filter((j) => !j.finishedAt).length;
-  return works === 0 ? 'No jobs are running.' : `${count(works, 'job')} ${works === 1 ? 'is' : 'are'} running in the background.`;
+  const paused = jobs.filter((j) => j.state === 'paused' && !j.stopping).length;
+  const works = jobs.filter((j) => !j.finishedAt).length - paused;
+  const running = works === 0 ? 'No jobs are running.' : `${count(works, 'job is', 'jobs are')} running in the background.`;
+  return paused === 0 ? running : `${running} ${count(paused, 'job is', 'jobs are')} paused.`;
 }
 
 function Latest(): JSX.Element {

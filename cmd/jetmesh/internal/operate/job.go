@@ -66,6 +66,10 @@ func (r JobReport) Action() string {
 // new failures and pending outcomes are reported instead.
 func (r JobReport) Outcome() string {
 	switch {
+	case r.Stopping && r.State == client.JobStatePaused:
+		return "pausing"
+	case r.Stopping:
+		return "cancelling"
 	case r.State != client.JobStateSucceeded:
 		return string(r.State)
 	case r.RefusedCount > 0 && r.Replayed+r.AlreadyHandled == 0:

@@ -16,7 +16,11 @@ func newJobs(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetJob
 	describe := func(_ *operate.Table, answer any) string {
 		job := answer.(client.Job)
-		return fmt.Sprintf("is %s, %s of %s done", job.State, quantity.Number(job.Done), quantity.Number(job.Total))
+		state := string(job.State)
+		if job.Stopping {
+			state += " once its current step ends"
+		}
+		return fmt.Sprintf("is %s, %s of %s done", state, quantity.Number(job.Done), quantity.Number(job.Total))
 	}
 	cancel := action{name: "cancel", short: "Cancel jobs after their current step; finished work is not undone",
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
