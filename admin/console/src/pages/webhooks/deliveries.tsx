@@ -18,6 +18,11 @@ import type { Endpoint } from './endpoints';
 
 export type Attempt = Schemas['WebhookAttempt'];
 
+/** The rows of a batch share their time. */
+export function keyOf(a: Attempt): string {
+  return `${a.startedAt}_${a.eventId}`;
+}
+
 export function shapeOf(a: Attempt): Shape {
   return a.succeeded ? 'done' : 'failed';
 }
@@ -32,7 +37,7 @@ interface Props { live: Live<Schemas['WebhookAttemptPage']>; endpoint: Endpoint;
 export function Deliveries({ live, endpoint, open, again }: Props): JSX.Element {
   const cursor = place.value.query.get('cursor') ?? '';
   const outcome = place.value.query.get('outcome') ?? '';
-  const hrefOf = (a: Attempt) => link('webhooks', endpoint.id, { cursor, outcome, delivery: a.startedAt });
+  const hrefOf = (a: Attempt) => link('webhooks', endpoint.id, { cursor, outcome, delivery: keyOf(a) });
   const columns: Column<Attempt>[] = [
     { head: 'Response', class: 'c3', width: 'w-st', cell: (a) => <Mark shape={shapeOf(a)}>{answerOf(a)}</Mark> },
     { head: 'Event', class: 'main-cell c1', cell: (a) => <OpenLink href={hrefOf(a)}>{a.eventType}</OpenLink> },
@@ -48,7 +53,7 @@ export function Deliveries({ live, endpoint, open, again }: Props): JSX.Element 
     <Part live={live} what="the deliveries">{({ items, nextCursor }) => (
       <>
         {items.length > 0
-          ? <Table label="Deliveries" rows={items} columns={columns} id={(a) => a.startedAt + a.eventId} name={(a) => `${a.eventType}, ${answerOf(a)}`} href={hrefOf} open={items.filter((a) => a.startedAt === open).map((a) => a.startedAt + a.eventId)[0] ?? ''} keys={keys} />
+          ? <Table label="Deliveries" rows={items} columns={columns} id={keyOf} name={(a) => `${a.eventType}, ${answerOf(a)}`} href={hrefOf} open={open ?? ''} keys={keys} />
           : <p class="dim">{outcome ? 'No failed deliveries.' : 'No deliveries yet.'}</p>}
         <Pager next={nextCursor}>{items.length > 0 && (outcome ? 'Failed deliveries only' : 'The latest 1,000 are kept')}</Pager>
       </>

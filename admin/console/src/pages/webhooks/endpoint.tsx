@@ -20,7 +20,7 @@ import { full, second, span } from '../../time';
 import { count, number } from '../../words';
 import { LastHour } from '../subscriptions/pane';
 import { disable, enable, remove, replay, rotate } from './acts';
-import { type Attempt, Deliveries } from './deliveries';
+import { type Attempt, Deliveries, keyOf } from './deliveries';
 import { Answer, Delivery } from './delivery';
 import { conditionOf, type Endpoint, gaveUp, hasMissed, topicsConsumer } from './endpoints';
 import { edit } from './form';
@@ -46,7 +46,7 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
   if (live.error?.status === 404 && !live.value) return <State icon="webhooks" title="Endpoint not found"><a class="btn" href={link('webhooks')}>All endpoints</a></State>;
   return (
     <Part live={live} what="this endpoint">{({ value: endpoint, etag }) => {
-      const delivery = open && <Delivery key={open} endpoint={endpoint} attempt={sent.value?.items.find((a) => a.startedAt === open)} again={again} />;
+      const delivery = open && <Delivery key={open} endpoint={endpoint} attempt={sent.value?.items.find((a) => keyOf(a) === open)} again={again} />;
       const list = (
         <section class="sec" aria-label="Deliveries">
           <div class="sec-head"><h2>Deliveries to {endpoint.name}</h2><a class="link" href={link('webhooks', id, { outcome: outcome ? '' : 'failed' })}>{outcome ? 'Show all' : 'Show failures'}</a>{sent.newer > 0 && !cursor && <button class="link end" type="button" onClick={sent.again}>{sent.newer >= limit ? `${limit} or more` : sent.newer} newer</button>}</div>
@@ -179,8 +179,8 @@ function Stats({ id }: { id: string }): JSX.Element | null {
   return <p>Success rate {Math.floor((100 * s.succeeded) / s.attempts)}% over {count(s.attempts, 'recent attempt')}. Median {span(s.p50Ms)}, p99 {span(s.p99Ms)}.</p>;
 }
 
-function Queue({ endpoint: { waiting, subscription } }: { endpoint: Endpoint }): JSX.Element {
-  return <p>{waiting ? `${count(waiting, 'event')} waiting.` : 'No events are waiting.'} <a class="link" href={link('dead-letters', { subscription })}>View dead letters</a></p>;
+function Queue({ endpoint: { waiting, waitingUnknown, subscription } }: { endpoint: Endpoint }): JSX.Element {
+  return <p>{waitingUnknown ? 'The waiting events could not be counted.' : waiting ? `${count(waiting, 'event')} waiting.` : 'No events are waiting.'} <a class="link" href={link('dead-letters', { subscription })}>View dead letters</a></p>;
 }
 
 function Activity({ subscription: name }: { subscription: string }): JSX.Element {
