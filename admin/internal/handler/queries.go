@@ -24,12 +24,13 @@ func (s *Deps) OwnSources(ctx context.Context) ([]string, error) {
 }
 
 // QueueBacklog counts the events that wait for one webhook queue, or for each queue if the name is "*". The counts
-// include events that overflowed the queue. Errors are only logged, so that operators can still view and repair
-// endpoints; doctor reports a missing stream.
+// include events that overflowed the queue. After an error it returns nil, so that operators can still view and
+// repair endpoints; doctor reports a missing stream.
 func (s *Deps) QueueBacklog(ctx context.Context, queue string) map[string]int {
 	waiting, err := hookqueue.Of(s.Mesh).Waiting(ctx, queue)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
+		return nil
 	}
 	return waiting
 }

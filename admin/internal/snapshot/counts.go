@@ -24,6 +24,7 @@ type Tally struct {
 	Blocked  map[string][]mesh.BlockedKey
 	snap     *Snapshot
 	stale    bool // the failure records may be out of date
+	partial  bool // they are stale, or a server has not answered all queries
 }
 
 type failureCounts struct {
@@ -66,6 +67,7 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	}
 	records, fresh := failures.GroupsBeside(mesh.RecordFilter{}, s.OwnSources)
 	t.stale = fresh.Stale
+	t.partial = fresh.Stale || s.At.IsZero() || !s.IsCurrent(NATSServer, PostgresServer)
 	t.overtime = failures.Overtime()
 	for _, g := range records {
 		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.InOutbox, g.Planned)
@@ -95,7 +97,7 @@ func (t *Tally) FailuresOfType(c *client.Cause) client.TypeFailures {
 // Counts splits a subscription's messages by state. For a webhook queue, undelivered is the number of all its messages.
 func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	f := t.failures[name]
-	c := client.Counts{Retrying: f.retrying, Planned: f.planned, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name])}
+	c := client.Counts{Retrying: f.retrying, Planned: f.planned, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name]), Incomplete: t.partial}
 	running := max(unacked-f.unacked, 0)
 	for i := range t.Blocked[name] {
 		c.Blocked += max(t.Blocked[name][i].Followers, 0)
@@ -140,6 +142,8 @@ func (s *Snapshot) Backlogs() map[string]backlog {
 // Totals sums up the counts for the whole mesh, for this outbox, and for the webhook queues.
 func (t *Tally) Totals(snap *Snapshot) client.MeshCounts {
 	sums := client.MeshCounts{Outbox: client.Counts{Retrying: t.rows.retrying, Planned: t.rows.planned, Exhausted: t.rows.exhausted, Skipped: t.rows.skipped}}
+	sums.All.Incomplete = t.partial
+	sums.Queues.Incomplete = t.partial
 	backlogs := snap.Backlogs()
 	for name := range t.failures {
 		if _, known := backlogs[name]; !known {

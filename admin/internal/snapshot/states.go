@@ -181,7 +181,7 @@ func (t *Tally) TapStates() *client.EventCounts {
 			delete(backlogs, sub.Name)
 		}
 	}
-	sum := &client.EventCounts{}
+	sum := &client.EventCounts{Incomplete: t.partial}
 	for name, b := range backlogs {
 		subview.AddStates(sum, t.statesOfTap(name, t.Counts(name, b.Undelivered, b.Unacked)))
 	}

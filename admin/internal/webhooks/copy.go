@@ -66,6 +66,7 @@ func (s *Handlers) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoin
 			st = access.TenantOf(ctx).RedactState(st)
 			shown := endpointOf(&e, &st)
 			shown.FromCopy = true
+			shown.WaitingUnknown = true
 			list = append(list, shown)
 		}
 	}

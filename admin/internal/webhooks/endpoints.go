@@ -108,6 +108,7 @@ func (s *Handlers) ListWebhookEndpoints(ctx context.Context, r handler.In[client
 	for i, e := range list {
 		items[i] = endpointOf(e, new(states[e.ID]))
 		items[i].Waiting = waiting[items[i].Subscription]
+		items[i].WaitingUnknown = e.Queued() && waiting == nil
 	}
 	s.countEndpoints(ctx, items)
 	items = append(items, configured...)
@@ -145,9 +146,11 @@ func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.
 	}
 	shown := shownEndpoint(r.Id, &e, &st)
 	if shown.Queued {
-		shown.Waiting = s.QueueBacklog(ctx, shown.Subscription)[shown.Subscription]
+		waiting := s.QueueBacklog(ctx, shown.Subscription)
+		shown.Waiting = waiting[shown.Subscription]
+		shown.WaitingUnknown = waiting == nil
 	} else if !shown.Configured { // those share their subscription
-		shown.Waiting = s.durableBacklog(ctx, shown.Subscription)
+		shown.Waiting, shown.WaitingUnknown = s.durableBacklog(ctx, shown.Subscription)
 	}
 	all := []client.WebhookEndpoint{shown}
 	s.addHealth(ctx, all)
@@ -155,12 +158,12 @@ func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.
 }
 
 // durableBacklog counts the events that an endpoint's durable has not acked, whether they pass its filters or not.
-func (s *Handlers) durableBacklog(ctx context.Context, subscription string) int {
+func (s *Handlers) durableBacklog(ctx context.Context, subscription string) (n int, unknown bool) {
 	sub, err := s.Mesh.Subscription(ctx, subscription)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
 	}
-	return int(sub.Lag())
+	return int(sub.Lag()), err != nil && problem.Outage(err) != nil
 }
 
 // UpdateWebhookEndpoint replaces an endpoint's settings. Masked values and an omitted secret stay unchanged.

@@ -35,6 +35,8 @@ func (s *Handlers) addHealth(ctx context.Context, list []client.WebhookEndpoint)
 			health = facts.Of(sub)
 		} else if e.Queued {
 			health = facts.Of(facts.Queues.Subscription(e.Subscription))
+		} else {
+			health = facts.OfUnlisted(e.Subscription)
 		}
 		e.Health = snapshot.ToAPI(snap.EndpointState(e).Health(health, facts.Now))
 		if access.TenantOf(ctx) != nil {

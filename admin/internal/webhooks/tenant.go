@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
@@ -70,8 +71,10 @@ func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndp
 	for i := range list {
 		b := backlogs[list[i].Subscription]
 		list[i].Counts = new(t.Counts(list[i].Subscription, b.Undelivered, b.Unacked))
+		list[i].Counts.Incomplete = list[i].Counts.Incomplete || list[i].WaitingUnknown
 		if !list[i].Queued {
 			list[i].Waiting = int(b.Undelivered) + int(b.Unacked)
+			list[i].WaitingUnknown = !snap.IsCurrent(snapshot.NATSServer)
 		}
 	}
 }

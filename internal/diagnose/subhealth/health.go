@@ -126,6 +126,15 @@ func (f *Facts) Of(sub *mesh.SubscriptionState) Health {
 	return h.with(s.conditions()...)
 }
 
+// OfUnlisted returns the health of a subscription that is too new for the facts, or that NATS has failed to list.
+func (f *Facts) OfUnlisted(name string) Health {
+	s := &subject{Facts: f, sub: &mesh.SubscriptionState{Name: name}, failures: f.Failures[name]}
+	s.exhaustion()
+	s.retries()
+	s.doubt()
+	return Health{Retrying: s.failures.Retrying, Exhausted: s.failures.Exhausted}.with(s.found...)
+}
+
 // All returns the health of each subscription, by name.
 func (f *Facts) All(subs []mesh.SubscriptionState) map[string]Health {
 	all := make(map[string]Health, len(subs))

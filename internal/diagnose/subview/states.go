@@ -73,7 +73,7 @@ func (r *RowCounts) States(consumers []string, processes []roster.Process) *clie
 
 // StatesInNATS returns the states of a subscription without rows. c counts its messages and failure records.
 func StatesInNATS(name string, c client.Counts, runs []roster.Run, processes []roster.Process) *client.EventCounts {
-	states := &client.EventCounts{Waiting: c.Waiting, Retrying: c.Retrying, Planned: c.Planned, Exhausted: c.Exhausted, Skipped: c.Skipped}
+	states := &client.EventCounts{Waiting: c.Waiting, Retrying: c.Retrying, Planned: c.Planned, Exhausted: c.Exhausted, Skipped: c.Skipped, Incomplete: c.Incomplete}
 	for _, run := range runs {
 		if run.Subscription != name {
 			continue
@@ -120,5 +120,6 @@ func AddStates(sum, c *client.EventCounts) {
 	sum.Skipped += c.Skipped
 	sum.Handled += c.Handled
 	sum.WithoutCopy += c.WithoutCopy
+	sum.Incomplete = sum.Incomplete || c.Incomplete
 	markAtLeast(sum, c.AtLeast...)
 }

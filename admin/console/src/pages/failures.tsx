@@ -6,7 +6,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { overview, trouble } from '../frame/status';
-import { postponedApart } from '../parts/counts';
+import { noFailures, postponedApart } from '../parts/counts';
 import { Takeaway } from '../parts/export';
 import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filters';
 import { Freshness } from '../parts/freshness';
@@ -59,7 +59,7 @@ export function Failures(): JSX.Element {
             <section class="sec" aria-labelledby="groups">
               <h2 class="vh" id="groups">Groups</h2>
               <GroupList groups={sorted(all, query.get('sort')).filter((g) => matches(g, query))} current={key} endpoints={endpoints} />
-              <None groups={all} />
+              {answer.freshness?.complete !== false && <None groups={all} />}
               <More answer={{ ...answer, groups: [...all] }} />
             </section>
             {key && !narrow.value && <GroupPane key={key} group={chosen} all={all} endpoints={endpoints} live={live} />}
@@ -106,6 +106,7 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   const [dead, retrying, held] = [whole?.exhausted ?? sum(groups, 'exhausted'), whole?.retrying ?? sum(groups, 'retrying'), sum(groups, 'held')];
   const postponed = whole?.postponed ?? sum(groups, 'postponed');
   const to = consumer ? ` in ${displayName(consumer)}` : '';
+  const incomplete = live.value?.freshness?.complete === false;
   const sentences = [
     dead > 0 && `${count(dead, 'event')}${to} ${dead === 1 ? 'is exhausted and needs' : 'are exhausted and need'} attention.`,
     retrying > 0 && `${dead > 0 ? `${number(retrying)} more` : count(retrying, 'event') + to} ${retrying === 1 ? 'is' : 'are'} retrying.`,
@@ -115,7 +116,7 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   return (
     <Head
       tab={dead > 0 ? `Failures (${number(dead)} exhausted)` : 'Failures'} title="Failures" live={live}
-      text={live.value && (sentences.join(' ') || (to || place.value.query.has('eventType') || place.value.query.has('errorText') ? 'No failing events match these filters.' : 'No failing events.'))}
+      text={live.value && (sentences.join(' ') || (!incomplete && (to || query.has('eventType') || query.has('errorText')) ? 'No failing events match these filters.' : noFailures(incomplete)))}
     >
       <a class="btn btn-quiet" href={link('dead-letters')}>Dead letters</a>
     </Head>

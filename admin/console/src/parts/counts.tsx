@@ -16,6 +16,8 @@ type State = (typeof counted)[number] | 'postponed';
 /** Events by state, and the lists that have exactly these events. */
 export interface Counts extends Record<State | 'withoutCopy', number> {
   atLeast?: readonly string[] | undefined;
+  /** A server has not answered, so a count of 0 says nothing. */
+  incomplete?: boolean | undefined;
   listOf?: (state: State) => string | undefined;
 }
 
@@ -44,7 +46,7 @@ export function listed(states: States, consumer?: readonly string[]): Counts {
 /** Counts of events that have no rows. Failures lists those that failed at one subscription. */
 export function unlisted(counts: Schemas['Counts'] | States | undefined, handler?: string): Counts {
   const listOf = (show: State) => (handler && show !== 'waiting' && show !== 'running' ? link('failures', { handler, show }) : undefined);
-  return { ...noCounts, ...(counts && postponedApart(counts)), listOf };
+  return { ...noCounts, ...(counts ? postponedApart(counts) : { incomplete: true }), listOf };
 }
 
 export function countsOf({ name: own, withheld, consumers, states, counts }: Schemas['Subscription']): Counts {
@@ -58,13 +60,14 @@ export function countsOf({ name: own, withheld, consumers, states, counts }: Sch
 
 /** The sum has no lists. */
 export function sumOf(all: readonly Counts[]): Counts {
-  const sum = { ...noCounts, atLeast: all.flatMap((c) => c.atLeast ?? []) };
+  const sum = { ...noCounts, atLeast: all.flatMap((c) => c.atLeast ?? []), incomplete: all.some((c) => c.incomplete) };
   for (const c of all) for (const state of [...counted, 'postponed', 'withoutCopy'] as const) sum[state] += c[state];
   return sum;
 }
 
-/** "1,284", or "100,000+" where counting stopped. */
-export function figure<S extends string>(counts: Partial<Record<NoInfer<S>, number>> & Pick<Counts, 'atLeast'>, state: S): string {
+/** "1,284", or "100,000+" where counting stopped, or "?". */
+export function figure<S extends string>(counts: Partial<Record<NoInfer<S>, number>> & Pick<Counts, 'atLeast' | 'incomplete'>, state: S): string {
+  if (counts.incomplete && !counts[state]) return '?';
   return number(counts[state] ?? 0) + (counts.atLeast?.includes(state) ? '+' : '');
 }
 
@@ -96,8 +99,13 @@ export function failingText({ exhausted, retrying }: Pick<Counts, 'exhausted' | 
   return [exhausted > 0 && `${number(exhausted)} exhausted`, retrying > 0 && `${number(retrying)} retrying`].filter(Boolean).join(', ');
 }
 
+/** The sentence for a list without failures. */
+export function noFailures(incomplete: boolean | undefined): string {
+  return incomplete ? 'No failures were found, but some could not be read.' : 'No failing events.';
+}
+
 export function Failing({ counts }: { counts: Counts }): JSX.Element {
-  if (counts.exhausted + counts.retrying === 0) return <span class="zero faint">0</span>;
+  if (counts.exhausted + counts.retrying === 0) return counts.incomplete ? <span class="dim"><span class="unit">failures </span>unknown</span> : <span class="zero faint">0</span>;
   const shape = counts.exhausted > 0 ? 'dead' : 'failed';
   return <span class={`st is-${shape}`}><Sign shape={shape} /><span><CountWords of={counts} states={['exhausted', 'retrying']} quiet /></span></span>;
 }

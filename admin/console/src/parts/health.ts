@@ -38,6 +38,7 @@ export function oldestWait(h: Health | undefined): string {
 /** "is behind", "have no process": what follows the names of n subscriptions in one state. */
 export function stateWords(word: string, n: number): string {
   if (word.startsWith('no ')) return `${n === 1 ? 'has' : 'have'} ${word}`;
+  if (word === 'unknown') return 'could not be checked';
   if (word === 'missed') return `${n === 1 ? 'has' : 'have'} missed events`;
   return `${n === 1 ? 'is' : 'are'} ${word}`;
 }

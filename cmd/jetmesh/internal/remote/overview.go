@@ -89,7 +89,7 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 	}
 	if terminal {
 		b.WriteString(overviewStates(o))
-	} else if c := o.Counts; c != nil && c.All != (client.Counts{}) {
+	} else if c := o.Counts; c != nil && c.All != (client.Counts{Incomplete: c.All.Incomplete}) {
 		fmt.Fprintf(&b, "Events: %s.\n", countsText(&c.All))
 	}
 	shown := o.Causes

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,12 +44,29 @@ func groupStateCell[S ~string](status S) operate.DualText {
 	return stateCell(status, time.Time{})
 }
 
-// countOf formats one of the counts, with a + if there may be more.
+// countOf formats one of the counts, with a + if there may be more, and as ? if it is unknown.
 func countOf(c *client.EventCounts, name string, n int) string {
-	if slices.Contains(c.AtLeast, name) {
+	switch {
+	case c.Incomplete && n == 0:
+		return "?"
+	case slices.Contains(c.AtLeast, name):
 		return quantity.Number(n) + "+"
 	}
 	return quantity.Number(n)
+}
+
+// failingCell is empty only if nothing is known to fail, and all failures were read.
+func failingCell(c *client.EventCounts) operate.DualText {
+	if c.Incomplete && c.Exhausted+c.Retrying-c.Planned == 0 {
+		return operate.DualText{Terminal: "unknown"}
+	}
+	return operate.Failing(c.Exhausted, c.Retrying-c.Planned)
+}
+
+// statesOfEndpoint returns the counts of a webhook endpoint.
+func statesOfEndpoint(e *client.WebhookEndpoint) *client.EventCounts {
+	n := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting, Incomplete: true})
+	return &client.EventCounts{Waiting: n.Waiting, Retrying: n.Retrying, Planned: n.Planned, Exhausted: n.Exhausted, Skipped: n.Skipped, Incomplete: n.Incomplete}
 }
 
 // statesText lists the counts of the states that have not ended well.

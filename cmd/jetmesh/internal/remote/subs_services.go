@@ -145,7 +145,7 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 			if _, isEndpoint := endpoints.IDOf(sub.Name); sub.Kind == mesh.KindTap && !isEndpoint {
 				name += " (tap)"
 			}
-			n, withoutCopy, oldest := cmp.Or(sub.States, &client.EventCounts{Waiting: sub.Lag}), "", ""
+			n, withoutCopy, oldest := cmp.Or(sub.States, &client.EventCounts{Waiting: sub.Lag, Incomplete: sub.Exists}), "", ""
 			if n.WithoutCopy > 0 {
 				withoutCopy = countOf(n, "withoutCopy", n.WithoutCopy)
 			}
@@ -153,7 +153,7 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 				oldest = operate.Age(sub.Health.OldestAt)
 			}
 			t.Row(name, WithPause(operate.Health(sub.Health), sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
-				operate.Failing(n.Exhausted, n.Retrying-n.Planned), oldest, strings.Join(sub.EventTypes, ", "))
+				failingCell(n), oldest, strings.Join(sub.EventTypes, ", "))
 			runs = append(runs, sub.Running...)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
 )
 
@@ -75,10 +76,10 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 				operate.Cut("URL", 20).As("HOST"), operate.Cut("TYPES", 20).As("EVENT TYPES").Optional(1), operate.Whole("WAITING"), operate.Whole("FAILING"),
 				operate.Whole("FAILING SINCE").As("SINCE").Optional(2), operate.Cut("TENANT", 12).Optional(3))
 			for _, e := range a.Value.Items {
-				counts := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting})
+				counts := statesOfEndpoint(&e)
 				name := operate.DualText{Terminal: cmp.Or(e.Name, e.Id), Piped: e.Name}
 				t.Row(e.Id, name, yesNo(e.Enabled), hostCell(&e), strings.Join(e.Consumers, " "), typesCell(&e), e.FailingSince, endpointState(&e),
-					quantity.Number(counts.Waiting), operate.Failing(counts.Exhausted, counts.Retrying), tenantCell(&e))
+					countOf(counts, eventstate.Waiting, counts.Waiting), failingCell(counts), tenantCell(&e))
 			}
 		})
 	})
@@ -132,6 +133,8 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("may lack events since", e.LostSince)
 	t.Field("out of order since", e.UnorderedSince)
 	switch waiting := quantity.Grouped(e.Waiting, "event"); {
+	case e.WaitingUnknown:
+		t.Field("waiting", "unknown")
 	case e.Queued:
 		t.Field("waiting", waiting)
 	case e.Waiting > 0:

@@ -50,6 +50,7 @@ export interface Detail extends Row, Message {
   publishedId?: string;
   leaseUntil?: string;
   decidedBy?: string;
+  markedBy?: string;
   reason?: string;
 }
 
@@ -62,6 +63,8 @@ export interface Troubles {
   retried: number;
   /** Failing at taps and webhook endpoints, or of other outboxes: the list has no failed row for them. */
   elsewhere?: number;
+  /** Some failures could not be read. */
+  incomplete?: boolean | undefined;
 }
 
 export interface Kind {
@@ -128,7 +131,7 @@ export const events: Kind = {
     const { all, outbox } = counts ?? { all: noCounts, outbox: noCounts };
     const own = postponedApart(states ?? outbox);
     const failing = (c: typeof all) => c.exhausted + postponedApart(c).retrying;
-    return { exhausted: own.exhausted, retried: own.retrying, elsewhere: failing(all) - failing(outbox) };
+    return { exhausted: own.exhausted, retried: own.retrying, elsewhere: failing(all) - failing(outbox), incomplete: all.incomplete };
   },
 };
 

@@ -8,7 +8,7 @@ import { firstMatches } from '../../api/pages';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { copy } from '../../parts/copy';
-import { failingText } from '../../parts/counts';
+import { failingText, noFailures } from '../../parts/counts';
 import { Takeaway } from '../../parts/export';
 import { asked, Filters, NoMatchYet, Pager, Segments } from '../../parts/filters';
 import { Freshness } from '../../parts/freshness';
@@ -119,7 +119,7 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
   const t = live.value;
   if (!t) return null;
   const failed = (exhausted: boolean) => link(kind.path, kind.noun === 'event' ? { state: exhausted ? 'exhausted' : 'retrying' } : { status: 'failed' });
-  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'No failing events.' : 'Commands undo earlier work. None are failing.'}</>;
+  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? noFailures(t.incomplete) : 'Commands undo earlier work. None are failing.'}</>;
   if (kind.noun === 'command') {
     const all = t.exhausted + t.retried;
     return <><a class="link" href={failed(true)}>{count(all, 'command')}</a> {all === 1 ? 'is' : 'are'} failing: {failingText({ exhausted: t.exhausted, retrying: t.retried })}.</>;

@@ -116,7 +116,7 @@ function progress(row: Row, none = 'All events are handled.'): string {
   const { counts } = row;
   const are = (n: number, state: string) => n > 0 && `${count(n, 'event')} ${n === 1 ? 'is' : 'are'} ${state}.`;
   const rest = [are(counts.waiting + counts.withoutCopy, 'waiting'), are(counts.running, 'running'), are(counts.postponed, 'postponed')].filter(Boolean).join(' ');
-  return failing(row) || rest ? failing(row) + (rest || 'No events are waiting.') : none;
+  return failing(row) || rest ? failing(row) + (rest || (counts.incomplete ? '' : 'No events are waiting.')) : counts.incomplete ? 'Its events could not be counted.' : none;
 }
 
 /** Why it takes no events, if somebody has stopped it. */
