@@ -30,7 +30,7 @@ func TestTreeTakesTheCauseFromAWriterInSQL(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.awaitTree("/trace/O-1/tree", "request pending", ".missing", "..step2", "...mail pending",
+	s.awaitTree("/trace/"+first.TraceID+"/tree", "request pending", ".missing", "..step2", "...mail pending",
 		".order.placed", "..python pending", "...step0", "....mail pending", ".step1", "..mail pending")
 }
 
@@ -87,21 +87,27 @@ func TestTreeCrossesOutboxes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole := []string{"request handled", ".cart.emptied no subscribers", ".order.placed", "..billing handled", "...invoice.issued", "....mail handled",
-		".....mail.sent no subscribers"}
-	shop.awaitTree("/trace/M-1/tree?outbox=*", whole...)
-	outboxes := map[string]bool{}
-	for _, n := range mail.awaitTree("/trace/O-1/tree?outbox=*", whole...).Nodes[1:] {
+	chain := []string{"request handled", ".order.placed", "..billing handled", "...invoice.issued", "....mail handled", ".....mail.sent no subscribers"}
+	outboxes, nodes := map[string]bool{}, mail.awaitTree("/trace/O-1/tree?outbox=*", chain...).Nodes
+	for _, n := range nodes[1:] {
 		outboxes[n.Outbox] = true
 	}
+	shop.awaitTree("/trace/M-1/tree?outbox=*", slices.Concat([]string{"request"}, chain[1:])...)
 	if len(outboxes) != 3 || outboxes[""] {
 		t.Errorf("the steps are in the outboxes %v, want three names", outboxes)
 	}
 	billing.awaitTree("/trace/I-1/tree", "request handled", ".missing", "..invoice.issued", "...mail handled")
 
+	// The shop alone cannot tell that the order has caused this event.
+	const write = `select mesh.write('nobody', 'order.closed', 'thing', 'X-1', '1'::text, trace_id => $1, tracestate => 'jetmesh=' || $2)`
+	if _, err := shop.env.Pool.Exec(t.Context(), write, nodes[0].TraceId, nodes[3].RecordId); err != nil {
+		t.Fatal(err)
+	}
+	shop.awaitTree("/trace/O-1/tree?outbox=*", slices.Concat([]string{"request pending"}, chain[1:], []string{".....order.closed", "......nobody pending"})...)
+
 	billing.stop()
-	partial := shop.awaitTree("/trace/O-1/tree?outbox=*",
-		"request handled", ".cart.emptied no subscribers", ".missing", "..mail.sent no subscribers", ".order.placed", "..billing handled")
+	partial := shop.awaitTree("/trace/"+nodes[0].TraceId+"/tree?outbox=*", "request pending", ".cart.emptied no subscribers",
+		".missing", "..mail.sent no subscribers", "..order.closed", "...nobody pending", ".order.placed", "..billing handled")
 	silent := slices.IndexFunc(partial.Asked, func(o client.OutboxAnswer) bool { return !o.Answered })
 	if silent < 0 || !slices.Contains(partial.Incomplete, "outbox "+partial.Asked[silent].Name) {
 		t.Errorf("got asked %+v, incomplete %q; want both to name the stopped outbox", partial.Asked, partial.Incomplete)

@@ -120,9 +120,15 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 			t.Errorf("got %+v, want the times of the step", n)
 		}
 	}
-	for _, n := range append(tree.Nodes, client.TraceNode{RecordId: first.TraceID}, client.TraceNode{RecordId: strings.ToUpper(first.ID)}) {
+	for _, n := range append(tree.Nodes, client.TraceNode{RecordId: first.TraceID}) {
 		if n.RecordId != "" {
-			s.awaitTree("/trace/"+n.RecordId+"/tree", want...)
+			s.awaitTree("/trace/"+n.RecordId+"/tree?traceId="+first.TraceID, want...)
+		}
+	}
+	s.awaitTree("/trace/"+strings.ToUpper(first.ID)+"/tree", want...)
+	for _, n := range s.awaitTree("/trace/R-1/tree", "request scheduled", ".order.placed", "..billing handled", "...reminder.due scheduled", "....mail scheduled").Nodes {
+		if n.Own != (n.Depth > 2) || n.Narrowed != (n.Depth == 0) {
+			t.Errorf("got %+v; want a narrowed request, in which only the reminder's steps are own", n)
 		}
 	}
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,6 +28,7 @@ type FailureGroup struct {
 	Exhausted     int       // events that wait for an operator
 	Postponed     int       // Retryable events that wait in their rows: postponed ones, and retries of FairBy or RetryFor
 	Planned       int       // Retryable events that are not failing: their handler has last returned [mesh.Postpone]
+	Replaced      int       // skipped events that cannot be replayed, because of [Operator.Replace]; see [GroupFilter]
 	FirstSeenAt   time.Time // the first failure of an event that is in the group now
 	LastSeenAt    time.Time
 	NextRetryAt   *time.Time // the earliest planned retry
@@ -52,6 +54,8 @@ type GroupFilter struct {
 	Hidden                *regexp.Regexp // the part of an error that ErrorText may not search; see [Query]
 	// Among, unless it is nil, limits the result to these consumers. It is a pointer, so that filters stay comparable.
 	Among *[]string
+	// CountReplaced sets Replaced in the smallest groups of skipped events, up to 2,000 events in all.
+	CountReplaced bool
 }
 
 // GroupsMost is the maximum number of groups that [Schema.FailureGroups] returns.
@@ -146,12 +150,54 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 			}
 			return g, err
 		})
-		return err
+		if err != nil || !f.CountReplaced {
+			return err
+		}
+		return countReplaced(ctx, s, tx, q, groups)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("outbox: group failed events: %w", err)
 	}
 	return groups, nil
+}
+
+// maxReplacedLookups bounds the outbox rows that countReplaced reads, since a bulk job may have skipped millions.
+const maxReplacedLookups = 2000
+
+func countReplaced(ctx context.Context, s Schema, tx pgx.Tx, q Query, groups []FailureGroup) error {
+	var skipped []*FailureGroup
+	for i := range groups {
+		if g := &groups[i]; g.Status == StatusSkipped && g.Fingerprint != "" {
+			skipped = append(skipped, g)
+		}
+	}
+	slices.SortFunc(skipped, func(a, b *FailureGroup) int { return a.Total - b.Total })
+	counted, lookups := map[string]*FailureGroup{}, 0
+	for _, g := range skipped {
+		lookups += g.Total
+		if lookups <= maxReplacedLookups {
+			counted[g.Fingerprint] = g
+			q.Fingerprints = append(q.Fingerprints, g.Fingerprint)
+		}
+	}
+	if len(counted) == 0 {
+		return nil
+	}
+	var c clauses
+	q.addFailures(&c)
+	rows, _ := tx.Query(ctx, s.SQL(`
+		select lpad(to_hex(f.fingerprint), 16, '0'), o.id::text, o.duplicate_of
+		from {{schema}}.failure f, lateral (select id, duplicate_of from {{schema}}.outbox o where o.seq = f.seq offset 0) o
+		where f.skipped and o.duplicate_of is not null and `+c.where()), c.args...) // ForEachRow returns the error
+	var fingerprint string
+	var r Row
+	_, err := pgx.ForEachRow(rows, []any{&fingerprint, &r.ID, &r.DuplicateOf}, func() error {
+		if r.ReplacedBy() != "" {
+			counted[fingerprint].Replaced++
+		}
+		return nil
+	})
+	return err
 }
 
 // PostponedSince returns the rows among seqs whose handlers have postponed them, by [Row].Seq. Such a row has the status

@@ -3,12 +3,15 @@ package published
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/hold"
 	"jetmesh/outbox/internal/store"
@@ -47,7 +50,7 @@ type Status struct {
 	State    State
 	Removed  bool // an operator has removed the subscriber
 
-	// The other fields describe the copy, and are zero if there is none.
+	// The other fields describe the copy, or the edited copy that has replaced it. They are zero if there is none.
 	CopyID       string // id of the subscriber's copy, for outbox.Get
 	CopySeq      int64  // its Seq
 	CopyStatus   string // its Status
@@ -81,7 +84,7 @@ select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, f
 	coalesce(o.id::text, ''),
 	coalesce(o.seq, 0), coalesce(o.status, ''), (o.status = 'pending' and o.tracked_status = 'held') is true,
 	coalesce(o.unowned, false), coalesce(o.retry_count, 0), o.next_retry_at,
-	coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), ''), o.updated_at
+	coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), ''), o.updated_at, coalesce(o.duplicate_of, '')
 from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join ` + topiclog.CopyOf + ` o on true
 where e.id = any($1::uuid[]) and (not s.removed or o.id is not null)`
 
@@ -101,12 +104,13 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 	}
 	var (
 		s                                  Status
-		id                                 string
+		id, duplicateOf                    string
 		beforeStart, passed, held, unowned bool
 		nextRetryAt, updatedAt             *time.Time
 	)
+	edited := map[string]string{} // the ids of edited copies, by their originals
 	dest := []any{&id, &s.Consumer, &s.Removed, &beforeStart, &passed, &s.CopyID, &s.CopySeq, &s.CopyStatus, &held, &unowned, &s.RetryCount, &nextRetryAt,
-		&s.ErrorCode, &s.ErrorMessage, &updatedAt}
+		&s.ErrorCode, &s.ErrorMessage, &updatedAt, &duplicateOf}
 	_, err = pgx.ForEachRow(rows, dest, func() error {
 		e := byID[id]
 		s.NextRetryAt = orZero(nextRetryAt)
@@ -125,18 +129,50 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 		default:
 			s.State = NotCopied
 		}
+		if by := (outbox.Row{Event: mesh.Event{ID: s.CopyID}, DuplicateOf: duplicateOf}).ReplacedBy(); by != "" {
+			edited[s.CopyID] = by
+		}
 		e.Subscribers = append(e.Subscribers, s)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
 	for i := range events {
+		for j := range events[i].Subscribers {
+			s := &events[i].Subscribers[j]
+			if err := r.followEdits(ctx, s, edited[s.CopyID]); err != nil {
+				return err
+			}
+		}
 		slices.SortFunc(events[i].Subscribers, func(a, b Status) int {
 			return cmp.Or(slices.Index(statesByUrgency, a.State)-slices.Index(statesByUrgency, b.State), cmp.Compare(a.Consumer, b.Consumer))
 		})
 	}
-	if err != nil {
-		return err
-	}
 	return r.addHeads(ctx, events)
+}
+
+// followEdits lets a status describe the last of the edited copies that begin with id. id may be "".
+func (r reader) followEdits(ctx context.Context, s *Status, id string) error {
+	for id != "" {
+		row, _, err := r.Schema.Get(ctx, r.tx, id)
+		if errors.Is(err, outbox.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		*s = Status{
+			Consumer: s.Consumer, Removed: s.Removed, State: stateOfCopy(row.Status, row.NextRetryAt != nil, row.Unowned),
+			CopyID: row.ID, CopySeq: row.Seq, CopyStatus: row.Status, RetryCount: row.RetryCount, NextRetryAt: orZero(row.NextRetryAt),
+			ErrorCode: row.ErrorCode, ErrorMessage: fmt.Sprintf("%.500s", row.ErrorMessage), UpdatedAt: row.UpdatedAt,
+		}
+		if row.Held {
+			s.State = Held
+		}
+		id = row.ReplacedBy()
+	}
+	return nil
 }
 
 // addHeads sets HeldBy.

@@ -197,10 +197,10 @@ func (s *Handlers) commandDetailOf(ctx context.Context, c *command.Command) clie
 		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
 		ErrorCode: c.ErrorCode, ErrorMessage: message, LockedBy: c.LockedBy, LockedAt: c.LockedAt, CreatedAt: c.CreatedAt, UpdatedAt: c.UpdatedAt,
 		SettledAt: c.SettledAt, ContentType: c.ContentType, Headers: c.Headers, Epoch: int(c.Epoch), LeaseUntil: c.LeaseUntil, DecidedBy: c.DecidedBy, Reason: c.Reason,
-		Trimmed: c.Digest != "",
+		MarkedBy: render.CommandMarkedBy(c), Trimmed: c.Digest != "",
 	}
 	d.Payload, d.PayloadBase64 = render.Payload(c.Payload, c.ContentType)
-	d.Attempts = render.Attempts(c.Attempts)
+	d.Attempts = render.Attempts(c.Attempts, c.RetryCount)
 	s.HiddenByOutbox(ctx).All.Hide(&d)
 	return d
 }

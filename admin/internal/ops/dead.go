@@ -114,7 +114,7 @@ func deadLetterOf(d *mesh.DeadLetter, hidden redact.Lists) client.DeadLetter {
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,
 		AggregateId: d.AggregateID, IdempotencyKey: d.IdempotencyKey, TraceId: d.TraceID, ErrorCode: d.ErrorCode, ErrorMessage: message,
-		RetryCount: d.RetryCount, DiedAt: render.UTC(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: render.Attempts(d.Attempts),
+		RetryCount: d.RetryCount, DiedAt: render.UTC(d.DiedAt), ContentType: d.ContentType, Headers: webhook.ShownHeaders(d.Headers), Attempts: render.Attempts(d.Attempts, d.RetryCount),
 	}
 	to.Payload, to.PayloadBase64 = render.Payload(d.Payload, d.ContentType)
 	hidden.Of(d.Source).Hide(&to)

@@ -138,7 +138,8 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	if row.Status == outbox.StatusSkipped { // a skip does not stop a handler
 		_, d.Running, _ = reader.explainer().Explain(&row, eventstate.StoredWait{})
 	}
-	d.Attempts = render.DeliveryLog(&row, attempts)
+	d.Attempts = render.DeliveryLog(&row, attempts, rec)
+	d.MarkedBy = render.EventMarkedBy(&row, rec)
 	d.Records = s.failureRecords(id, rec)
 	if scope := access.ActorOf(ctx).ScopeOf(access.ViewEvents); scope != nil { // a tap may be another team's
 		isOwners := func(name string) bool {

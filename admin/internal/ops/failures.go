@@ -81,7 +81,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 	}
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
 		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx),
-		Among: among,
+		Among: among, CountReplaced: true,
 	})
 	if err != nil {
 		return handler.Out{}, err
@@ -120,7 +120,7 @@ func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed, Planned: g.Planned,
-		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: render.OptionalTime(g.NextRetryAt), SampleId: g.Sample, Source: source,
+		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: render.OptionalTime(g.NextRetryAt), SampleId: g.Sample, Source: source, Replaced: g.Replaced,
 	}, g.Variants(), g.VariantCount)
 }
 

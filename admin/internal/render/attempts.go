@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -39,18 +40,53 @@ func attemptFromRow(a outbox.Attempt) client.Attempt {
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
 
-// DeliveryLog returns an event's attempts. It adds the successful attempt from the row, because that attempt is logged
-// only if its handler attached a message to it.
-func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt) []client.Attempt {
+// DeliveryLog returns an event's attempts, oldest first. The log lacks two kinds. The row has the successful attempt, and
+// the owner's failure record has the latest failures of a long outage. owners may be nil.
+func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt, owners *mesh.Record) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {
 		log = append(log, attemptFromRow(a))
 	}
-	last, ok := successfulAttempt(r)
-	if ok && !slices.ContainsFunc(attempts, func(a outbox.Attempt) bool { return a.Generation == last.Generation && a.Attempt == last.Attempt }) {
-		log = append(log, last)
+	add := func(a client.Attempt) {
+		at, logged := slices.BinarySearchFunc(log, a, func(a, b client.Attempt) int {
+			return cmp.Or(a.Generation-b.Generation, a.Attempt-b.Attempt)
+		})
+		if !logged {
+			log = slices.Insert(log, at, a)
+		}
 	}
-	return log
+	if last, ok := successfulAttempt(r); ok {
+		add(last)
+	}
+	failures := r.RetryCount
+	if owners != nil {
+		failures = max(failures, owners.RetryCount)
+		for _, a := range owners.Attempts {
+			if a.ErrorCode != "" {
+				add(attemptFromRecord(a))
+			}
+		}
+	}
+	return withGaps(log, failures)
+}
+
+// withGaps notes where a list lacks some of its record's failures. The numbers alone do not tell, because a postponement
+// takes one too.
+func withGaps(list []client.Attempt, failures int) []client.Attempt {
+	for i := range list {
+		if list[i].Outcome == AttemptFailed {
+			failures--
+		}
+	}
+	for i := len(list) - 1; i >= 0 && failures > 0; i-- {
+		a, previous := &list[i], 0
+		if i > 0 && list[i-1].Generation == a.Generation {
+			previous = list[i-1].Attempt
+		}
+		a.OmittedBefore = max(min(a.Attempt-previous-1, failures), 0)
+		failures -= a.OmittedBefore
+	}
+	return list
 }
 
 // successfulAttempt builds the successful attempt from the row's columns. It reports false if there is none.
@@ -63,17 +99,17 @@ func successfulAttempt(r *outbox.Row) (client.Attempt, bool) {
 
 func attemptFromRecord(a mesh.Attempt) client.Attempt {
 	message, stack := SplitStack(a.ErrorMessage)
-	return client.Attempt{Attempt: a.Number, Instance: a.Instance, StartedAt: UTC(a.StartedAt), DurationMs: Millis(a.Duration),
+	return client.Attempt{Generation: a.Generation, Attempt: a.Number, Instance: a.Instance, StartedAt: UTC(a.StartedAt), DurationMs: Millis(a.Duration),
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
 
-// Attempts converts the attempts of a failure record, dead letter or command.
-func Attempts(list []mesh.Attempt) []client.Attempt {
+// Attempts converts the attempts of a failure record, dead letter or command, which has failed that many times.
+func Attempts(list []mesh.Attempt, failures int) []client.Attempt {
 	var to []client.Attempt
 	for _, a := range list {
 		to = append(to, attemptFromRecord(a))
 	}
-	return to
+	return withGaps(to, failures)
 }
 
 // FailureRecord converts a failure record with its attempts.
@@ -82,6 +118,6 @@ func FailureRecord(r *mesh.Record) client.FailureRecord {
 	return client.FailureRecord{
 		Subscription: r.Subscription, Status: r.Status, Generation: r.Generation, RetryCount: r.RetryCount, MaxRetries: r.MaxRetries, Exhausted: r.Exhausted,
 		NextRetryAt: UTC(r.NextRetryAt), ErrorCode: r.ErrorCode, ErrorMessage: message, DecidedBy: r.DecidedBy, Reason: r.Reason, UpdatedAt: UTC(r.UpdatedAt),
-		Attempts: Attempts(r.Attempts),
+		Attempts: Attempts(r.Attempts, r.RetryCount),
 	}
 }

@@ -26,6 +26,7 @@ func arrangeByCause(steps []client.TraceNode) []client.TraceNode {
 	for _, n := range steps {
 		if known := f.byID[n.Id]; known != nil {
 			known.Matches = known.Matches || n.Matches
+			known.Own = known.Own || n.Own
 		} else if n.Kind != client.TraceNodeRequest && n.Kind != client.TraceNodeMissing {
 			f.byID[n.Id] = &n
 			all = append(all, &n)
@@ -115,6 +116,7 @@ func (f *forest) walk(n *client.TraceNode, depth int) {
 	f.list = append(f.list, *n)
 	slices.SortFunc(f.children[n.Id], byTime)
 	for _, child := range f.children[n.Id] {
+		child.Own = child.Own || n.Own
 		f.walk(child, depth+1)
 	}
 }
@@ -125,6 +127,7 @@ var statesByUrgency = []string{"exhausted", "held", "retrying", "not copied", "p
 // summarize gives a request the most urgent state of its steps, and the time from the first write to the last end.
 func summarize(request *client.TraceNode, steps []client.TraceNode) {
 	urgency, end := len(statesByUrgency), request.At
+	request.State = ""
 	for i := range steps {
 		n := &steps[i]
 		if u := slices.Index(statesByUrgency, n.State); u >= 0 && u < urgency {

@@ -71,13 +71,20 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		}
 		add(stepWritten, 0, c.CreatedAt, traceItem{Kind: "command", Status: command.StatusPending, Details: details,
 			Summary: fmt.Sprintf("written: command %s of %s %s to %s", c.Type, c.AggregateType, c.AggregateID, c.Consumer)})
-		for _, a := range c.Attempts {
-			add(stepAttempt, a.Number, a.StartedAt, traceItem{Kind: "command-attempt", Status: render.AttemptOutcome(a.ErrorCode),
-				Details: map[string]any{"instance": a.Instance, "durationMs": render.Millis(a.Duration)},
-				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, render.AttemptOutcome(a.ErrorCode), errorSuffix(a.ErrorCode, hidden.Text(a.ErrorMessage)))})
+		for _, a := range render.Attempts(c.Attempts, c.RetryCount) {
+			if a.OmittedBefore > 0 {
+				add(stepAttempt, a.Attempt, a.StartedAt, omittedAttempts(&a, ""))
+			}
+			add(stepAttempt, a.Attempt, a.StartedAt, traceItem{Kind: "command-attempt", Status: a.Outcome,
+				Details: map[string]any{"instance": a.Instance, "durationMs": a.DurationMs},
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Attempt, a.Outcome, errorSuffix(a.ErrorCode, hidden.Text(a.ErrorMessage)))})
 		}
 		if !c.SettledAt.IsZero() {
-			add(stepSettled, 0, c.SettledAt, traceItem{Kind: "settled", Status: c.Status, Summary: c.Status})
+			it := traceItem{Kind: "settled", Status: c.Status, Summary: c.Status}
+			if by := render.CommandMarkedBy(&c); by != "" {
+				it.Details = map[string]any{"markedBy": by, displayText: "marked as handled by " + by}
+			}
+			add(stepSettled, 0, c.SettledAt, it)
 		}
 		t.add(items)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/action"
@@ -106,7 +107,17 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if fatal := t.ignoreOutage(err, "the delivery log"); fatal != nil {
 		return fatal
 	}
-	for _, a := range render.DeliveryLog(r, attempts) {
+	records, _ := t.s.Failures.Of(r.ID)
+	var owners *mesh.Record
+	for i := range records {
+		if t.chain(records[i].Subscription) == "" && (owners == nil || records[i].UpdatedAt.After(owners.UpdatedAt)) {
+			owners = &records[i]
+		}
+	}
+	for _, a := range render.DeliveryLog(r, attempts, owners) {
+		if a.OmittedBefore > 0 {
+			add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, omittedAttempts(&a, ""))
+		}
 		details := map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs}
 		if earlier := action.RepeatOf(a.ErrorMessage); earlier != "" && a.ErrorCode == "" {
 			details["repeatOf"] = earlier
@@ -130,10 +141,15 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			it.Summary = "delivered to taps only: no owner has handled it"
 			it.Details = map[string]any{"unowned": true}
 		}
+		if by := r.ReplacedBy(); by != "" {
+			it.Details = map[string]any{"replacedBy": by, displayText: "replaced by the edited copy " + by}
+		}
+		if by := render.EventMarkedBy(r, owners); by != "" {
+			it.Details = map[string]any{"markedBy": by, displayText: "marked as handled by " + by}
+		}
 		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, it)
 	}
 	t.addSubject(r.ID, "event", "", r.RetryCount > 0)
-	records, _ := t.s.Failures.Of(r.ID)
 	for i := range records {
 		rec := &records[i]
 		t.addSubject(r.ID, "event", rec.DecisionID, rec.RetryCount > 0)
@@ -143,6 +159,9 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordStarted { // the attempts have the errors
 			it.Details[displayText] = fmt.Sprintf("waiting%s after %s", generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"))
+		}
+		if chain == "" && r.ReplacedBy() != "" {
+			it.Details[displayText] = "replaced after " + quantity.Of(rec.RetryCount, "failed attempt")
 		}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			it.Details["nextRetryAt"] = rec.NextRetryAt.UTC()
@@ -161,9 +180,12 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		if chain == "" {
 			continue // the owner's attempts were added from the delivery log
 		}
-		for _, a := range rec.Attempts {
-			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: render.AttemptOutcome(a.ErrorCode),
-				Summary: attemptSummary(a.Number, 0, a.ErrorCode, a.ErrorMessage)})
+		for _, a := range render.Attempts(rec.Attempts, rec.RetryCount) {
+			if a.OmittedBefore > 0 {
+				add(chain, [3]int{0, stepAttempt, a.Attempt}, a.StartedAt, omittedAttempts(&a, rec.Subscription))
+			}
+			add(chain, [3]int{0, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: a.Outcome,
+				Summary: attemptSummary(a.Attempt, 0, a.ErrorCode, a.ErrorMessage)})
 		}
 	}
 	dead, err := t.s.Failures.DeadLettersOf(t.natsCtx, r.ID)
@@ -184,6 +206,12 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Summary: fmt.Sprintf("stored as message %d on %s", msg.Sequence, msg.Subject)})
 	}
 	return t.ignoreOutage(err, "the events stream")
+}
+
+// omittedAttempts returns the item for the attempts that are missing before one.
+func omittedAttempts(next *client.Attempt, subscription string) traceItem {
+	return traceItem{Kind: "record", Subscription: subscription, Details: map[string]any{"omitted": next.OmittedBefore},
+		Summary: quantity.Phrase(next.OmittedBefore, "failed attempt is", "failed attempts are") + " not kept"}
 }
 
 // chain returns the key under which a subscription's trace items keep their causal order: its name for a tap, and ""

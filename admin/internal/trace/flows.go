@@ -45,8 +45,7 @@ func (t *tracer) flows(ctx context.Context, rows []outbox.Row) (found int, err e
 		}
 	}
 	for i := range rows {
-		id, _, _ := strings.Cut(rows[i].Headers[flowstate.HeaderKey], "/")
-		add(id)
+		add(flowOf(&rows[i]))
 	}
 	if len(ids) > maxSagas+1 {
 		ids = ids[:maxSagas+1]

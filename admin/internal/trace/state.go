@@ -81,6 +81,9 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 	return t.markPostponed(ctx, rows, func(id string) bool { return worst[id] == "retrying" || worst[id] == "exhausted" })
 }
 
+// stateReplaced is the state of a skipped event in whose place an edited copy was written.
+const stateReplaced = "replaced"
+
 // stateOfEvent combines the row's status with the event's worst state at a tap, which is "" if no tap has anything left
 // to do.
 func stateOfEvent(r *outbox.Row, atTaps string) string {
@@ -89,6 +92,8 @@ func stateOfEvent(r *outbox.Row, atTaps string) string {
 		return "exhausted"
 	case atTaps == "retrying", r.Status == outbox.StatusFailed:
 		return "retrying"
+	case r.ReplacedBy() != "":
+		return cmp.Or(atTaps, stateReplaced)
 	case r.Held:
 		return "held"
 	case r.Status == outbox.StatusDispatching:

@@ -47,6 +47,7 @@ func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error)
 		}
 		break
 	}
+	c.markOwn()
 	traces := latest(c.traces)
 	if len(traces) > maxTraces {
 		traces = traces[:maxTraces]
@@ -70,6 +71,7 @@ func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error)
 			return handler.Out{}, err
 		}
 	}
+	c.markSequels()
 	steps := slices.DeleteFunc(c.nodes(), func(n client.TraceNode) bool { return !slices.Contains(traces, n.TraceId) })
 	if len(steps) == 0 {
 		return handler.Out{}, nothingFound(r.Id, c.incomplete)
@@ -82,7 +84,7 @@ func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error)
 		n := &steps[i]
 		n.Planned = n.Kind == client.TraceNodeHandler && !n.Tap && !n.OfCommand && postponed[n.RecordId]
 	}
-	answer.Nodes = arrangeByCause(steps)
+	answer.Nodes = narrow(arrangeByCause(steps), r.Params.TraceId)
 	answer.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(c.incomplete, c.withheld...))))
 	return handler.Out{Body: answer}, nil
 }
@@ -105,8 +107,9 @@ func nothingFound(id string, unsearched []string) error {
 	return fmt.Errorf("%w: no event or command that the token may see has the id, key, aggregate id or trace id %.300q; %s", problem.ErrNotFound, id, searchAdvice)
 }
 
-// TreeInAllOutboxes joins the trees of all outboxes. An outbox may have events of a trace and none with the id, so a
-// second round asks it for the traces that only others have found. A caller that names the traces needs only one round.
+// TreeInAllOutboxes joins the trees of all outboxes. An outbox cannot tell which of its events the id has caused through
+// another outbox, so a second round asks for the traces that it has not given whole. A caller that names the traces needs
+// only one round.
 func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handler.Out, error) {
 	request := func(traces []string) peers.Request {
 		return peers.Request{Path: "/trace/" + url.PathEscape(r.Id) + "/tree", Query: url.Values{"traceId": traces}}
@@ -140,7 +143,7 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 		p := &parts[i]
 		lacks := func(id string) bool {
 			return id != r.Id && !slices.Contains(r.Params.TraceId, id) &&
-				!slices.ContainsFunc(p.tree.Nodes, func(n client.TraceNode) bool { return n.TraceId == id })
+				!slices.ContainsFunc(p.tree.Nodes, func(n client.TraceNode) bool { return n.Depth == 0 && n.TraceId == id && !n.Narrowed })
 		}
 		if p.asked.Answered && slices.ContainsFunc(traces, lacks) {
 			wg.Go(func() { p.askAgain(ctx, s.Peers, request(traces)) })
@@ -161,6 +164,7 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 			lacking[what] = append(lacking[what], p.asked.Name)
 		}
 		for _, n := range p.tree.Nodes {
+			n.Own = n.Own && (!literal || p.tree.Id == r.Id)
 			if !n.OfCommand { // commands belong to the mesh
 				n.Outbox = p.asked.Name
 			}
@@ -178,7 +182,7 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 		}
 		whole.Incomplete = append(whole.Incomplete, what)
 	}
-	whole.Nodes = arrangeByCause(steps)
+	whole.Nodes = narrow(arrangeByCause(steps), r.Params.TraceId)
 	whole.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
 	return handler.Out{Body: whole}, nil
 }

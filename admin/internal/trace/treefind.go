@@ -32,12 +32,13 @@ type collector struct {
 	commands map[string]command.Command
 	traces   map[string]time.Time // the time of the latest record of each trace
 	matches  map[string]bool      // records whose id or key is the id asked for
+	own      map[string]bool      // records that the id stands for
 	tried    map[string]bool      // causes that were looked up by id
 }
 
 func newCollector(ctx context.Context, s *Handlers) *collector {
 	c := &collector{tracer: &tracer{s: s}, written: map[string]outbox.Row{}, log: map[string]published.Event{},
-		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, tried: map[string]bool{}}
+		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, own: map[string]bool{}, tried: map[string]bool{}}
 	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
 	c.hidden = s.HiddenByOutbox(ctx).All
 	if access.ActorOf(ctx).May(access.ViewEndpoints) {

@@ -49,7 +49,7 @@ func (c *collector) nodes() (nodes []client.TraceNode) {
 
 func (c *collector) eventNode(e *mesh.Event, at time.Time) client.TraceNode {
 	n := client.TraceNode{Id: e.ID, RecordId: e.ID, Kind: client.TraceNodeEvent, Name: e.Type, TraceId: e.TraceID, At: at.UTC(),
-		AggregateType: e.AggregateType, AggregateId: e.AggregateID, Published: e.Consumer == "", Matches: c.matches[e.ID]}
+		AggregateType: e.AggregateType, AggregateId: e.AggregateID, Published: e.Consumer == "", Matches: c.matches[e.ID], Own: c.own[e.ID]}
 	// A writer in SQL can store any text as the cause.
 	cause, _ := lineage.Split(e.TraceState)
 	if id, err := uuid.Parse(cause.ID); err == nil {
@@ -99,6 +99,7 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 	owner := handlerNode(&event, r.ID, r.Consumer, stateOfEvent(r, ""))
 	owner.Failures = r.RetryCount
 	owner.Matches = isCopy && c.matches[r.ID]
+	owner.Own = c.own[r.ID]
 	switch {
 	case r.StartedAt != nil && r.Attempt > 0:
 		ran(&owner, event.At, *r.StartedAt, r.Duration)

@@ -28,7 +28,7 @@ export interface Found {
 
 const looks: Record<string, [Shape, number]> = {
   exhausted: ['dead', 0], retrying: ['failed', 0], postponed: ['pending', 1], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['pending', 1],
-  failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['pending', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], compensated: ['skipped', 2],
+  failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['pending', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], replaced: ['skipped', 2], compensated: ['skipped', 2],
 };
 
 /** The records of a trace, each once, those in trouble first. Copies follow their published event. */

@@ -18,11 +18,12 @@ export function scopeOfGroup({ handler, consumer }: Pick<Schemas['FailureGroup']
 
 function itemsOf(e: Event): Item[] {
   const { id: eventId, consumer, eventType, aggregateType, aggregateId, outbox, notBefore } = e;
-  const state = e.state === 'waiting' ? 'pending' : e.state;
+  const state = e.replacedBy ? 'replaced' : e.state === 'waiting' ? 'pending' : e.state;
   const item = (kind: Item['kind'], at: string, more: Partial<Item>): Item => ({ kind, at, eventId, summary: '', ...more });
-  const attempts = (e.attempts ?? []).map(({ startedAt, attempt, generation, instance, durationMs, outcome }) => (
-    item('attempt', startedAt ?? e.updatedAt, { status: outcome, details: { attempt, generation: generation ?? 0, instance, durationMs } })
-  ));
+  const attempts = (e.attempts ?? []).flatMap(({ startedAt = e.updatedAt, attempt, generation, instance, durationMs, outcome, omittedBefore: omitted }) => [
+    ...(omitted ? [item('record', startedAt, { details: { omitted } })] : []),
+    item('attempt', startedAt, { status: outcome, details: { attempt, generation: generation ?? 0, instance, durationMs } }),
+  ]);
   const decisions = (e.records ?? []).filter((r) => r.decidedBy && r.status === 'skipped').map(({ updatedAt, decidedBy, reason }) => item('record', updatedAt ?? e.updatedAt, { details: { decidedBy, reason } }));
   const letters = e.state === 'exhausted' ? (e.deadLetters ?? []).map((seq) => item('dead-letter', e.updatedAt, { details: { seq } })) : [];
   return [item('event', e.createdAt, { details: { consumer, eventType, aggregateType, aggregateId, state, outbox, notBefore } }), ...attempts, ...letters, ...decisions];

@@ -127,6 +127,7 @@ function Request({ request, steps }: { request: Step; steps: readonly Step[] }):
         </tbody>
       </table>
       {steps.length > most && <p class="pager"><button class="link" type="button" onClick={() => setWhole(true)}>Show all {steps.length} steps</button></p>}
+      {request.narrowed && <p class="faint">The request has other steps too. <a class="link" href={link('find', { id: request.traceId })}>Show the whole request</a></p>}
     </>
   );
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -94,10 +95,11 @@ func TestTraceFindsAMemberByMailAddressAndFoldsTheImport(t *testing.T) {
 		t.Errorf("exit code %d; want 3, and the member once", code)
 	}
 	awaitScreen(t, "trace nobody@example.com", "All payloads were searched.")
-	if shown := awaitScreen(t, "trace member/m-17", "39 events of other aggregates"); strings.Count(shown, "handler sms") != 1 {
+	if shown := awaitScreen(t, "trace member/m-17", "The request has other steps too"); strings.Count(shown, "handler sms") != 1 {
 		t.Error("want only the member's own handler")
 	}
-	if shown := onScreen(t, "trace --tree m-17"); strings.Count(shown, "handler sms") != 40 {
-		t.Error("--tree lacks the other members")
+	request := answers[client.TraceTree](o, exitOK, "trace --tree m-17")[0].Nodes[0].TraceId
+	if shown := onScreen(t, "trace "+request); strings.Count(shown, "handler sms") != 40 {
+		t.Error("the request lacks the other members")
 	}
 }

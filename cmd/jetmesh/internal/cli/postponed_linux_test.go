@@ -46,7 +46,7 @@ func TestPostponedEventsAreToldFromFailures(t *testing.T) {
 	o.await(`"state": "healthy"`, "subs ls --health -o json")
 	awaitScreen(t, "events show "+unpaid, "status postponed why Postponed for ", "not paid yet")
 	awaitScreen(t, "events summary", "postponed 2 0 0")
-	awaitScreen(t, "trace "+unpaid+" --timeline", "is postponed at shipping and 1 other step: not paid yet", "Z: postponed", "so far: not paid yet",
+	awaitScreen(t, "trace "+unpaid+" --timeline", unpaid+" is postponed at shipping: not paid yet", "Z: postponed", "so far: not paid yet",
 		"handler shipping postponed", "postponed; next attempt in")
 
 	broken := o.Write(order("broken"))[0].Row.ID

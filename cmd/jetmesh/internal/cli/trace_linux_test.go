@@ -4,9 +4,11 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +19,40 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
+
+func TestTraceTellsOnlyWhatBecameOfItsID(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	billing := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.Attempt < 14 {
+			return mesh.RetryAfter(time.Millisecond, errors.New("connection refused"))
+		}
+		return mesh.RetryAfter(time.Hour, errors.New("no tariff"))
+	})
+	billing.RetryFor = 23 * time.Hour
+	o.Handle(billing, mesh.Handle(mesh.RawRoute("carrier", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if string(d.Data) == `"fixed"` {
+			return nil
+		}
+		return mesh.Permanent(errors.New("no address"))
+	}))
+	first, second := meshtest.Event("billing"), meshtest.Event("carrier")
+	first.AggregateID, second.AggregateID = "IMP-1", "IMP-2"
+	written := o.Write(first, second)
+	awaitScreen(t, "trace --timeline IMP-1", "IMP-1 is retrying at billing: no tariff", "2 failed attempts are not kept", "attempt 14 failed")
+	awaitScreen(t, "events show "+written[0].Row.ID, "left out 2 failed attempts attempt 13,")
+	if shown := awaitScreen(t, "trace IMP-2", "IMP-2 stopped at carrier: no address", "The request has other steps too"); strings.Contains(shown, "IMP-1") {
+		t.Errorf("the trace of IMP-2 has IMP-1:\n%s", shown)
+	}
+
+	id := written[1].Row.ID
+	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}).Replace(t.Context(), id, outbox.Edit{Payload: []byte(`"fixed"`)}, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	awaitScreen(t, "trace --timeline "+id, id+" was handled everywhere", "handler carrier replaced", "handler carrier handled", "replaced by the edited copy")
+	awaitScreen(t, "events summary --errors", "1 replaced")
+}
 
 func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
 	t.Parallel()

@@ -49,6 +49,9 @@ func PrintTree(w io.Writer, nodes []client.TraceNode, notes map[string]string, w
 		}
 		b.WriteString(Wrap(Printable(heading), 2, width) + "\n")
 		writeSteps(&b, w, treeRows(request, nodes[1:n], notes), width)
+		if request.Narrowed {
+			b.WriteString(Wrap(Printable("The request has other steps too: jetmesh trace "+request.TraceId), 2, width) + "\n")
+		}
 		nodes = nodes[n:]
 		if len(nodes) > 0 {
 			b.WriteString("\n")

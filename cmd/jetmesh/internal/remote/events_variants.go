@@ -60,6 +60,8 @@ func showVariants(t *operate.Table, groups []client.FailureGroup) {
 		row := func(v client.FailureVariant) {
 			events := operate.Failing(v.Exhausted, v.Retryable)
 			switch {
+			case g.Replaced == g.Total:
+				events = operate.DualText{Terminal: quantity.Number(v.Total) + " replaced"}
 			case g.Status != "failed":
 				events = operate.DualText{Terminal: quantity.Number(v.Total) + " " + stateWord(string(g.Status), false)}
 			case g.Planned == g.Total:

@@ -61,6 +61,9 @@ func (shown shownStacks) show(t *operate.Table, stack string) {
 
 func showAttempts(t *operate.Table, name string, attempts []client.Attempt, stacks shownStacks) {
 	for _, a := range attempts {
+		if a.OmittedBefore > 0 {
+			t.Field("left out", quantity.Of(a.OmittedBefore, "failed attempt"))
+		}
 		text := fmt.Sprintf("%d", a.Attempt)
 		if a.Generation > 0 {
 			text = fmt.Sprintf("%d of generation %d", a.Attempt, a.Generation)
@@ -112,6 +115,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("locked at", e.LockedAt)
 	t.Field("duplicate of", e.DuplicateOf)
 	t.Field("replaced by", e.ReplacedBy)
+	t.Field("marked by", e.MarkedBy)
 	t.Field("replaces", e.Replaces)
 	t.Field("copy of", e.PublishedId)
 	if e.Unowned && e.ContentType == mesh.ErasedContentType {
@@ -174,6 +178,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	t.Field("locked by", e.LockedBy)
 	t.Field("locked at", e.LockedAt)
 	t.Field("lease until", e.LeaseUntil)
+	t.Field("marked by", e.MarkedBy)
 	t.Field("decided by", e.DecidedBy)
 	t.Field("reason", e.Reason)
 	t.Field("created", e.CreatedAt)

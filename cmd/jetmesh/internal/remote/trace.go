@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -21,8 +20,8 @@ func newTrace(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "trace ID", Short: "Show what became of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Show what became of an event, command, saga, key or aggregate.
 
-A terminal gets the answer in a sentence, and a tree: each request in which the id occurs, its
-events, their handlers, and the events that those wrote, with the time that each step took.
+A terminal gets the answer in a sentence, and a tree: the id's events in each request, what led to
+them, their handlers, and the events that those wrote, with the time that each step took.
 
 --timeline adds writes, attempts, outcomes, webhook deliveries, notifications and operators'
 actions. Attempts that failed the same way share a line. A pipe gets only the timeline.
@@ -92,10 +91,7 @@ func (c *adminCall) showTrace(id string, withTimeline, eachAttempt bool) error {
 	}
 	trace := &answer.Value
 	if len(tree.Nodes) > 0 {
-		folded := map[string]string{}
-		tree.Nodes = foldOtherAggregates(tree.Nodes, id, folded)
 		notes := c.explainSteps(tree.Nodes)
-		maps.Copy(notes, folded)
 		verdict := findings{trace, &tree, recordsOf(trace), c.subscriptions}.verdictOn(id)
 		err = operate.PrintMarked(c.out, verdict.tone, verdict.sentence, "", 2)
 		fmt.Fprintln(c.out)

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/text/quantity"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -73,46 +71,4 @@ func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
 		}
 	}
 	return nodes
-}
-
-// maxOtherBranches is the most events of other aggregates that a step shows beside those that were asked for.
-const maxOtherBranches = 5
-
-// foldOtherAggregates replaces the branches that have nothing to do with an id by one step, where a step has many, as an
-// import does. It adds a note for each such step.
-func foldOtherAggregates(nodes []client.TraceNode, id string, notes map[string]string) (kept []client.TraceNode) {
-	parents := map[string]string{}
-	ownBranch := map[string]bool{} // the steps of the id, and all that followed from them
-	leadsTo := map[string]bool{}   // the steps above those
-	for _, n := range nodes {
-		parents[n.Id] = n.Parent
-		own := n.Matches || slices.Contains([]string{n.AggregateId, aggregateName(n.AggregateType, n.AggregateId), n.AggregateType + " " + n.AggregateId}, id)
-		ownBranch[n.Id] = own || ownBranch[n.Parent]
-		for above := n.Parent; own && above != "" && !leadsTo[above]; above = parents[above] {
-			leadsTo[above] = true
-		}
-	}
-	isOther := func(n client.TraceNode) bool {
-		return n.Kind == client.TraceNodeEvent && leadsTo[n.Parent] && !leadsTo[n.Id] && !ownBranch[n.Id]
-	}
-	others := map[string]int{} // by parent
-	for _, n := range nodes {
-		if isOther(n) {
-			others[n.Parent]++
-		}
-	}
-	dropped := map[string]bool{}
-	for _, n := range nodes {
-		folds := isOther(n) && others[n.Parent] > maxOtherBranches
-		dropped[n.Id] = folds || dropped[n.Parent]
-		switch standIn := n.Parent + "/others"; {
-		case !dropped[n.Id]:
-			kept = append(kept, n)
-		case folds && notes[standIn] == "":
-			notes[standIn] = "--tree shows them"
-			name := quantity.Number(others[n.Parent]) + " events of other aggregates"
-			kept = append(kept, client.TraceNode{Id: standIn, Parent: n.Parent, Depth: n.Depth, Kind: client.TraceNodeEvent, Name: name, TraceId: n.TraceId})
-		}
-	}
-	return kept
 }

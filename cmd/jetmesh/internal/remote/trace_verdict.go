@@ -41,11 +41,15 @@ var generatedID = regexp.MustCompile(`^[0-9a-f-]{32,36}$`)
 
 // verdictOn returns a sentence such as "O-3 stopped at carrier: the carrier knows no address".
 func (f findings) verdictOn(id string) verdict {
+	wholeRequest := !slices.ContainsFunc(f.tree.Nodes, func(n client.TraceNode) bool { return n.Narrowed || n.Depth > 0 && !n.Own })
+	own := *f.tree // a cause that has failed has not stopped the id
+	own.Nodes = slices.DeleteFunc(slices.Clone(own.Nodes), func(n client.TraceNode) bool { return n.Depth > 0 && !n.Own })
+	f.tree = &own
 	v := f.whatIsOpen()
 	if v.sentence == "" {
 		v.sentence = f.howItEnded()
 	}
-	if generatedID.MatchString(id) {
+	if wholeRequest && generatedID.MatchString(id) {
 		id = "This request"
 	}
 	v.sentence = id + " " + v.sentence

@@ -13,7 +13,7 @@ import { now, second, span } from '../../time';
 import { count, number, stateWord } from '../../words';
 import { ErrorText } from './error-text';
 import { GroupEvents } from './events';
-import { counted, eventsOf, type Group, isMixed, keyOf, narrowing, onlyPostponed, queryOf } from './groups';
+import { counted, eventsOf, type Group, isMixed, keyOf, narrowing, onlyPostponed, onlyReplaced, queryOf } from './groups';
 import { type Endpoints, isDeleted, receiver } from './names';
 import { Origin } from './origin';
 import { OwnRemedies } from './own';
@@ -53,7 +53,7 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
         : !neverFailed(g) && <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
       {!onlyPostponed(g) && <Origin group={g} />}
       {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} />
-        : onlyPostponed(g) ? <NoRemedy group={g} /> : <OwnRemedies group={g} again={again} />}
+        : onlyPostponed(g) || onlyReplaced(g) ? <NoRemedy group={g} /> : <OwnRemedies group={g} again={again} />}
       {book && <p><a class="link" href={book} target="_blank" rel="noreferrer">Runbook for {g.eventType}</a></p>}
       {!g.subscription && <GroupEvents group={g} />}
     </>
@@ -67,7 +67,7 @@ function neverFailed(g: Group): boolean {
 function NoRemedy({ group: g }: { group: Group }): JSX.Element {
   return (
     <>
-      <Bar kind="is-info" shape="pending">This is no failure. The handler has asked to run these events later, and no attempt is used up.</Bar>
+      {onlyPostponed(g) && <Bar kind="is-info" shape="pending">This is no failure. The handler has asked to run these events later, and no attempt is used up.</Bar>}
       <div class="btns"><a class="btn" href={eventsOf(g)}>View events</a></div>
     </>
   );
@@ -94,7 +94,13 @@ function Sentence({ group: g }: { group: Group }): JSX.Element {
   if (g.status === 'held') return <>{count(g.total, 'event')} {g.total === 1 ? 'is waiting' : 'are waiting'} for a disabled webhook endpoint, since <At at={g.firstSeenAt} />.</>;
   const listed = (n: number, more?: Record<string, boolean>): ComponentChildren => (g.subscription ? number(n) : <a href={eventsOf(g, more)}>{number(n)}</a>);
   const are = (n: number) => (n === 1 ? 'is' : 'are');
-  if (g.status === 'skipped') return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped {neverFailed(g) ? 'without a failure, the first' : 'after this error, first seen'} at <At at={g.firstSeenAt} />. {g.total === 1 ? 'It' : 'They'} can still be replayed.</>;
+  if (g.status === 'skipped') {
+    const replaced = (n: number) => (n === 1 ? 'was replaced by an edited copy' : 'were replaced by edited copies');
+    const when = <>{neverFailed(g) ? 'without a failure, the first' : 'after this error, first seen'} at <At at={g.firstSeenAt} /></>;
+    if (onlyReplaced(g)) return <>{listed(g.total)} {replaced(g.total)} {when}.</>;
+    const replayable = g.replaced ? `${number(g.replaced)} ${replaced(g.replaced)}, and ${number(g.total - g.replaced)}` : g.total === 1 ? 'It' : 'They';
+    return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped {when}. {replayable} can still be replayed.</>;
+  }
   if (onlyPostponed(g)) return <>{listed(g.total)} {g.total === 1 ? 'event' : 'events'} postponed since <At at={g.firstSeenAt} /><Next at={g.nextRetryAt} what="delivery" />.</>;
   const [retrying, planned] = [counted.retrying(g), counted.postponed(g)];
   const inOutbox = g.postponed - planned;

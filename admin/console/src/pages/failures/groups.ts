@@ -21,6 +21,11 @@ export function onlyPostponed(g: Group): boolean {
   return !!g.planned && g.planned === g.total;
 }
 
+/** An edited copy has taken the place of each of its events, so none can be replayed. */
+export function onlyReplaced(g: Group): boolean {
+  return g.replaced === g.total;
+}
+
 export function variantOf(g: Group, { key, ...counts }: Schemas['FailureVariant']): Group {
   return { ...g, sampleError: undefined, ...counts, variant: key, variantCount: 1 };
 }

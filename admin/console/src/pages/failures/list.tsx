@@ -8,7 +8,7 @@ import { link, place } from '../../router';
 import { hour, now } from '../../time';
 import { number, stateWord } from '../../words';
 import { SampleError } from './error-text';
-import { type Group, isMixed, keyOf, mixOf, onlyPostponed, originOf, queryOf } from './groups';
+import { type Group, isMixed, keyOf, mixOf, onlyPostponed, onlyReplaced, originOf, queryOf } from './groups';
 import { type Endpoints, receiver } from './names';
 
 const page = 100;
@@ -68,6 +68,7 @@ export function Until({ at }: { at: string }): JSX.Element {
 }
 
 function stateOf(g: Group): string {
+  if (onlyReplaced(g)) return 'replaced';
   if (g.status !== 'failed') return stateWord(g.status);
   if (onlyPostponed(g)) return 'postponed';
   if (g.planned && g.exhausted === 0) return `${number(g.retryable - g.planned)} retrying`;

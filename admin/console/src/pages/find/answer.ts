@@ -40,8 +40,12 @@ const mostLetters = 140;
 
 /** "O-3 stopped at carrier: the carrier knows no address". */
 export function answerOf(found: Results): Answer {
-  const answer = whatIsOpen(found) ?? howItEnded(found);
-  return { ...answer, sentence: `${/^[0-9a-f-]{32,36}$/.test(found.id) ? 'This request' : found.id} ${answer.sentence}` };
+  const { id, tree } = found;
+  const nodes = tree.nodes.filter((n) => n.own === true || n.depth === 0); // a cause that has failed has not stopped the id
+  const wholeRequest = nodes.length === tree.nodes.length && !nodes.some((n) => n.narrowed);
+  const own = { ...found, tree: { ...tree, nodes } };
+  const answer = whatIsOpen(own) ?? howItEnded(own);
+  return { ...answer, sentence: `${wholeRequest && /^[0-9a-f-]{32,36}$/.test(id) ? 'This request' : id} ${answer.sentence}` };
 }
 
 function ofSaga(r: Found, sentence: string, shape = r.shape): Answer {

@@ -1,7 +1,7 @@
 import type { Schemas } from '../../api/client';
 import type { IconName, Shape } from '../../parts/icon';
 import { displayName } from '../../parts/names';
-import { inStateWords, sagaWord } from '../../words';
+import { count, inStateWords, sagaWord } from '../../words';
 import { entryLook } from '../flows/states';
 
 type Trace = Schemas['Trace'];
@@ -30,6 +30,8 @@ export interface Moment {
   row: string;
   /** Attempts of one event at one subscription: those that failed alike are told at once. */
   attempt?: number;
+  /** It stands for attempts that are not kept. */
+  gap?: boolean;
   /** Whose attempt it is, because names may be alike: a subscription, or "" for the consumer's owner. */
   by?: string;
   /** The record that it is about, in the life of several ones. */
@@ -46,7 +48,7 @@ interface Known {
 
 const byPeople: Record<string, string> = {
   replayEvent: 'replayed it', skipEvent: 'skipped it', failEvent: 'marked it as failed', dispatchEvent: 'marked it as handled', enqueueEvent: 'wrote it manually',
-  cancelRun: 'cancelled its run', cancelRunAndSkip: 'skipped it, and cancelled its run',
+  replaceEvent: 'edited and replayed it', cancelRun: 'cancelled its run', cancelRunAndSkip: 'skipped it, and cancelled its run',
   replayEvents: 'replayed it in bulk', skipEvents: 'skipped it in bulk', failEvents: 'marked it as failed in bulk', dispatchEvents: 'marked it as handled in bulk',
   replayCommand: 'replayed it', skipCommand: 'skipped it', failCommand: 'marked it as failed', succeedCommand: 'marked it as handled', runCommand: 'took it over', enqueueCommand: 'wrote it manually',
   replayCommands: 'replayed it in bulk', skipCommands: 'skipped it in bulk', failCommands: 'marked it as failed in bulk', succeedCommands: 'marked it as handled in bulk',
@@ -123,6 +125,9 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         break;
       }
       case 'record': // of decisions, where the audit log may not be seen
+        if (number(i, 'omitted') && !told.has(i.subscription ?? '')) {
+          add(i, { shape: 'failed', title: `${count(number(i, 'omitted') ?? 0, 'failed attempt is', 'failed attempts are')} not kept`, text: `at ${displayName(i.subscription ?? owner)}`, row: i.subscription ?? owner, gap: true });
+        }
         if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Waiting at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
         if (said(i, 'decidedBy') && !decided.has(idOf(i)) && !decided.has(said(i, 'jobId'))) add(i, { icon: 'person', title: `${said(i, 'decidedBy')} changed its status`, quote: said(i, 'reason'), row: 'Operators' });
         break;
@@ -137,8 +142,11 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
           if (saga) Object.assign(saga, { took: Date.parse(i.at) - saga.at, shape: i.status === 'dead' ? 'dead' : undefined, text: `${saga.text ? `${saga.text}: ` : ''}${sagaWord(i.status ?? '')}`, error: i.status === 'dead' ? error : undefined });
         } else if (i.details?.['unowned']) {
           add(i, { shape: 'done', title: 'Delivered to taps only', text: `because ${owner} had no owner`, row: 'Outbox' });
+        } else if (said(i, 'replacedBy')) {
+          add(i, { shape: 'skipped', title: 'Replaced by an edited copy', to: ['events', said(i, 'replacedBy')], row: owner });
         } else if (!finished.has(idOf(i)) && !decided.has(idOf(i))) {
-          add(i, { shape: i.status === 'skipped' ? 'skipped' : 'done', title: i.status === 'skipped' ? 'Skipped' : `Handled by ${owner}`, row: owner });
+          const handled = said(i, 'markedBy') ? 'Marked as handled' : `Handled by ${owner}`;
+          add(i, { shape: i.status === 'skipped' ? 'skipped' : 'done', title: i.status === 'skipped' ? 'Skipped' : handled, row: owner });
         }
         break;
       case 'saga':
@@ -215,6 +223,7 @@ export function folded(moments: readonly Moment[]): Told[] {
   const out: Told[] = [];
   const chains = new Map<string, { error: string; rest: Moment[] }>();
   for (const m of moments) {
+    if (m.gap) chains.clear(); // the errors in between are unknown
     if (m.attempt === undefined || !m.error) {
       out.push(m);
       continue;

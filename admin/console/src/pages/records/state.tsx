@@ -35,7 +35,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
       }
       return (
         <>
-          {r.decidedBy ? `Marked as handled by ${r.decidedBy}` : `Handled by ${r.consumer}`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(writtenAt(r)))} after it was written.{' '}
+          {r.markedBy ? `Marked as handled by ${r.markedBy}` : `Handled by ${r.consumer}`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(writtenAt(r)))} after it was written.{' '}
           {left || (trace && !trace.incomplete?.length && 'No action is needed.')}
         </>
       );
@@ -46,6 +46,9 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
       return <>{who ? `${capital(did)} by ${who}` : capital(did)} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}.{!r.replacedBy && ' It can be replayed until its retention period ends.'}{r.running && <> A skip does not stop a handler. {runSentence(r.running)}</>}</>;
     }
     case 'failed':
+      if (r.markedBy && !isPostponed(r)) {
+        return <>Marked as failed by {r.markedBy} {ago(r.updatedAt)}. {exhausted(r) ? <>No attempts are left: replay or skip it.{paused}</> : paused || `The next attempt is${comes(r)}.`} {r.running && runSentence(r.running)}</>;
+      }
       if (exhausted(r)) {
         const times = r.retryCount < 2 ? 'once' : `${r.retryCount} times, most recently`;
         const early = r.retryCount > 0 && r.retryCount < r.maxRetries && ', with a permanent error';
@@ -75,7 +78,7 @@ function comes(r: Detail): string {
 /** Of a command, or of an event whose server gives no reason. */
 function waiting(kind: Kind, r: Detail): ComponentChildren {
   const age = now.value - Date.parse(writtenAt(r));
-  if (r.status === 'running') return `${r.decidedBy ? `Taken over by ${r.decidedBy}` : `Running at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
+  if (r.status === 'running') return `${r.markedBy ? `Taken over by ${r.markedBy}` : `Running at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
   if (r.heldBy) return <>Waiting behind an <a class="link" href={link('events', r.heldBy)}>earlier event for the same {r.aggregateType}</a>, to keep their order.</>;
   if (away().some((s) => s.name === 'NATS')) return `Waiting for ${span(age)} because NATS is down. It will be delivered when NATS is back.`;
   if (kind.noun === 'command' && age > 5 * second) return `Waiting for ${span(age)}: ${r.consumer} has no running executor, or its executor is behind.`;
