@@ -71,8 +71,10 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 		return handler.Out{}, err
 	}
 	sub := subview.WithProcesses(subview.Of(&state, s.Failures.Parked()), subview.ProcessesBySubscription(processes))
+	var queues map[string]int
 	if state.Queue != nil {
-		sub.Lag = s.QueueBacklog(ctx, r.Name)[r.Name]
+		queues = s.QueueBacklog(ctx, r.Name)
+		sub.Lag = queues[r.Name]
 	}
 	t, facts := s.currentFacts(ctx, processes)
 	blocked := t.Blocked[sub.Name]
@@ -83,6 +85,7 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	}
 	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
 	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
+	sub.Counts.Incomplete = sub.Counts.Incomplete || state.Queue != nil && queues == nil
 	from := subview.Sources{Mesh: s.Mesh, DB: s.DB, Schema: s.Schema}
 	if err := from.AddDetails(ctx, &sub, &state, blocked, processes); err != nil {
 		return handler.Out{}, err

@@ -72,7 +72,8 @@ func TestSearchLeavesOutTheOtherEventsOfARequest(t *testing.T) {
 	}
 	env.AwaitCount(outbox.StatusDispatched, 3)
 	b.open("/find?id=IMP-2")
-	b.sees("2 subscribers: 2 handled")
+	b.sees("IMP-2 was handled everywhere")
+	b.sees("4 records: 3 handled, 1 replaced.")
 }
 
 func TestTimelineEndsWithTheLatestAttempt(t *testing.T) {

@@ -59,7 +59,7 @@ export function Failures(): JSX.Element {
             <section class="sec" aria-labelledby="groups">
               <h2 class="vh" id="groups">Groups</h2>
               <GroupList groups={sorted(all, query.get('sort')).filter((g) => matches(g, query))} current={key} endpoints={endpoints} />
-              {answer.freshness?.complete !== false && <None groups={all} />}
+              {answer.freshness.complete && <None groups={all} />}
               <More answer={{ ...answer, groups: [...all] }} />
             </section>
             {key && !narrow.value && <GroupPane key={key} group={chosen} all={all} endpoints={endpoints} live={live} />}
@@ -106,7 +106,7 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   const [dead, retrying, held] = [whole?.exhausted ?? sum(groups, 'exhausted'), whole?.retrying ?? sum(groups, 'retrying'), sum(groups, 'held')];
   const postponed = whole?.postponed ?? sum(groups, 'postponed');
   const to = consumer ? ` in ${displayName(consumer)}` : '';
-  const incomplete = live.value?.freshness?.complete === false;
+  const incomplete = live.value?.freshness.complete === false;
   const sentences = [
     dead > 0 && `${count(dead, 'event')}${to} ${dead === 1 ? 'is exhausted and needs' : 'are exhausted and need'} attention.`,
     retrying > 0 && `${dead > 0 ? `${number(retrying)} more` : count(retrying, 'event') + to} ${retrying === 1 ? 'is' : 'are'} retrying.`,

@@ -76,7 +76,7 @@ func TestOneCommandDropsAnImportBehindABacklog(t *testing.T) {
 	o.expect(exitOK, "", "stats is a tap", "events ls --subscriber stats --status waiting")
 }
 
-func TestTraceFindsAMemberByMailAddressAndFoldsTheImport(t *testing.T) {
+func TestTraceFindsAMemberByMailAddressAndLeavesOutTheImport(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.pausedSubscriber("sms")

@@ -142,7 +142,7 @@ func TestOrderedPostponedEventIsListedAsPostponedAndAsWaiting(t *testing.T) {
 		}
 	}
 	awaitScreen(t, "subs show shipping", "1 waiting", "1 postponed, 0 retrying")
-	awaitScreen(t, "trace "+unpaid, "handler shipping postponed", "wait for it. └")
+	awaitScreen(t, "trace "+unpaid, "handler shipping postponed", "wait for it. The request has other steps")
 	o.expect(exitOK, "0 events would be skipped", "", "events skip --status postponed --dry-run --reason cancelled")
 	o.expect(exitOK, "", "", "events skip --status waiting --postponed --yes --reason cancelled")
 	o.AwaitStatus(unpaid, outbox.StatusSkipped)

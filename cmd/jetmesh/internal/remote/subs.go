@@ -159,10 +159,8 @@ func listHealth(c *adminCall) error {
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
 		if e.Queued && !slices.ContainsFunc(answer.Value.Items, func(s client.Subscription) bool { return s.Name == e.Subscription && s.Exists }) {
-			n := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting})
-			states := &client.EventCounts{Waiting: n.Waiting, Retrying: n.Retrying, Planned: n.Planned, Exhausted: n.Exhausted, Skipped: n.Skipped}
 			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindTap, Exists: true, Health: e.Health,
-				Counts: n, States: states, EventTypes: []string{typesCell(&e).Terminal}})
+				Counts: e.Counts, States: statesOfEndpoint(&e), EventTypes: []string{typesCell(&e).Terminal}})
 		}
 	}
 	unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // an endpoint's health may be missing
