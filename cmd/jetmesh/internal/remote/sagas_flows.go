@@ -81,7 +81,7 @@ func (c *adminCall) printStepCounts(steps []client.FlowStepCount) error {
 func flowCell(f *client.Flow) operate.DualText {
 	cell := sagaCell(flowCondition(string(f.State), f.Problem, f.Overdue))
 	if f.WaitReason.Code != "" && cell.Piped == string(f.State) {
-		cell.Terminal = "blocked"
+		cell.Terminal = "held up"
 		cell.Tone = operate.Amber
 	}
 	return cell
@@ -140,7 +140,7 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 	t.Field("state", flowStatus(&d)+", for "+max(time.Since(d.Since), 0).Round(time.Second).String())
 	t.Field("waits for", d.WaitsFor)
 	if d.WaitReason.Text != "" {
-		t.Field("blocked", d.WaitReason.Text)
+		t.Field("held up", d.WaitReason.Text)
 	}
 	t.Field("due", d.DueAt)
 	t.Field("cause", d.Cause)

@@ -34,7 +34,7 @@ func TestScriptResumesARebuildOnlyWithYes(t *testing.T) {
 	o.AwaitCount(outbox.StatusDispatched, 2)
 }
 
-func TestFlowsShowWhatBlocksThem(t *testing.T) {
+func TestFlowsShowWhatHoldsThemUp(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
@@ -44,9 +44,9 @@ func TestFlowsShowWhatBlocksThem(t *testing.T) {
 	o.AwaitCount(outbox.StatusFailed, 1)
 	o.expect(exitOK, "is paused", "", "subs pause depot --until 1h")
 	paused := shop.Started("O-3")
-	awaitScreen(t, "sagas show "+paused, "blocked The subscriber depot is paused", "Resume subscriber depot.")
-	if shown := onScreen(t, "sagas flows"); strings.Count(shown, "blocked") != 2 || !strings.Contains(shown, "running") {
-		t.Errorf("want two blocked flows and a running one, got %s", shown)
+	awaitScreen(t, "sagas show "+paused, "held up The subscriber depot is paused", "Resume subscriber depot.")
+	if shown := onScreen(t, "sagas flows"); strings.Count(shown, "held up") != 2 || !strings.Contains(shown, "running") {
+		t.Errorf("want two flows that are held up, and a running one, got %s", shown)
 	}
 	o.expect(exitOK, "Its request to payments is exhausted.", "", "sagas flows --aggregate-id O-2")
 
