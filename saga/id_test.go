@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -73,29 +75,34 @@ func TestOtherWorkWithTheSameIDGetsNewKeys(t *testing.T) {
 			t.Fatalf("%s: error %v and %d effects, want %d", c.who, err, w.liveEffects(), i+1)
 		}
 	}
+	w.exec(loseAll)
+	before := w.liveEffects()
+	if err := sell(handling(t, first), x, "", ok, ok); err != nil || w.liveEffects() != before+2 {
+		t.Errorf("the first handler with other calls: error %v and %d new effects, want 2", err, w.liveEffects()-before)
+	}
 }
 
 // Both executions have the same keys, so the lost one must not undo what the repeat keeps.
 func TestLostExecutionLeavesItsSagaToTheRepeat(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		name, fail string
-		modes      []string
-		effects    int
+		modes   []string // of the repeat
+		effects int
 	}{
-		{"the repeat commits", "", []string{ok, ok}, 2},
-		{"the repeat fails before the second call", "rule", []string{ok}, 0},
+		{[]string{ok, ok}, 2},
+		{[]string{refuse, ok}, 0},
+		{[]string{ok, refuse}, 0},
 	} {
 		w := newWorld(t)
 		ctx := handling(t, newOrigin())
 		var repeated error
 		lost := sell(ctx, w.executor(w.hooked(once("forward 2", func() {
 			w.exec(loseAll)
-			repeated = sell(ctx, w.executor(), c.fail, c.modes...)
+			repeated = sell(ctx, w.executor(), "", c.modes...)
 		}))), "", ok, ok)
 		w.toTheEnd(w.relay())
-		if lost == nil || errors.Is(lost, saga.ErrInProgress) != (c.fail == "") || (repeated == nil) != (c.fail == "") || w.liveEffects() != c.effects {
-			t.Errorf("%s: the lost execution got %v, and the repeat %v; %d effects, want %d", c.name, lost, repeated, w.liveEffects(), c.effects)
+		if lost == nil || errors.Is(lost, saga.ErrInProgress) != (c.effects > 0) || (repeated == nil) != (c.effects > 0) || w.liveEffects() != c.effects {
+			t.Errorf("%v: the lost execution got %v, and the repeat %v; %d effects, want %d", c.modes, lost, repeated, w.liveEffects(), c.effects)
 		}
 	}
 }
@@ -116,5 +123,24 @@ func TestLostExecutionDoesNotCommitARunningRepeat(t *testing.T) {
 		if err := <-repeated; lost == nil || err != nil || w.liveEffects() != 2 {
 			t.Errorf("lost after %s: it got %v, and the repeat %v; %d effects, want 2", lostAfter, lost, err, w.liveEffects())
 		}
+	}
+}
+
+func TestUndoThatMayHaveHitTheRepeatIsLogged(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	ctx := handling(t, newOrigin())
+	var log logtest.Log
+	x := w.executor(func(c *saga.Config) { c.Logger = zerolog.New(&log) }, w.hooked(once("undo 1", func() {
+		w.exec(loseAll)
+		if _, err := w.part.pool.Exec(ctx, `delete from mesh.barrier`); err != nil { // as at a gateway that does not refuse the key
+			t.Error(err)
+		}
+		if err := sell(ctx, w.executor(), "", ok); err != nil {
+			t.Error(err)
+		}
+	})))
+	if err := sell(ctx, x, "rule", ok); err == nil || !log.Has("one of its calls may be undone") {
+		t.Errorf("got the error %v and the log %s", err, &log)
 	}
 }

@@ -103,8 +103,9 @@ func scanSaga(row pgx.CollectableRow) (s Saga, err error) {
 	return s, err
 }
 
-// List returns one page of sagas, most recently started first. limit is 1 to [MaxLimit]; 0 means [DefaultLimit]. cursor
-// is the previous page's NextCursor, or "" for the first page. An invalid argument returns a [*mesh.FieldError].
+// List returns one page of sagas, the newest first. A handler's saga with a Work.ID is as old as its event. limit is 1 to
+// [MaxLimit]; 0 means [DefaultLimit]. cursor is the previous page's NextCursor, or "" for the first page. An
+// invalid argument returns a [*mesh.FieldError].
 func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) (Page, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	limit = cmp.Or(limit, DefaultLimit)

@@ -19,9 +19,11 @@ const (
 	rememberFor = 24 * time.Hour
 )
 
+// A repeat may have begun the saga again. The log is whole once that has committed, or has ended with all calls that this
+// execution has made. Step $4 had no effect.
 const logIsWhole = `
-select exists (select from {{schema}}.saga h where id = $1::uuid
-	and (outcome = 'committed' or (select count(*) from {{schema}}.saga_step s where s.saga_id = h.id and s.seq <= $2) = $2))`
+select exists (select from {{schema}}.saga h where id = $1::uuid and (outcome = 'committed' or (outcome <> 'running' or epoch = $3) and $2::int = (
+	select count(*) from {{schema}}.saga_step s where s.saga_id = h.id and s.seq <= $2::int and (s.state <> 'NOT_APPLIED' or s.seq = $4))))`
 
 const recordHeader = `
 insert into {{schema}}.saga (id, epoch, name, owner, trace_id, due_at, result, cause, request_id, service, request_digest)
@@ -35,7 +37,8 @@ where id = $1::uuid and outcome in ('aborting', 'compensated', 'dead') and (owne
 const recordStep = `
 insert into {{schema}}.saga_step as s (saga_id, seq, code, state, request, result, blank)
 values ($1::uuid, $2, $3, $4, $5::json, $6::json, nullif($7::text[], '{}'))
-on conflict (saga_id, seq) do update set state = excluded.state, result = excluded.result where s.state = 'PENDING'`
+on conflict (saga_id, seq) do update set state = excluded.state, result = excluded.result
+where s.state in ('PENDING', 'NOT_APPLIED') and excluded.state <> 'NOT_APPLIED'`
 
 // recordAgain writes from memory what a failover or a restore has taken from the log of a failed saga.
 func (r *run) recordAgain(ctx context.Context, cause error) (lost bool, err error) {
@@ -44,7 +47,11 @@ func (r *run) recordAgain(ctx context.Context, cause error) (lost bool, err erro
 	}
 	store := r.x.store
 	var whole bool
-	err = store.db.QueryRow(ctx, store.schema.SQL(logIsWhole), r.header.ID, r.loggedSteps).Scan(&whole)
+	refused := 0
+	if r.lastCall != nil && r.lastCall.State == StepNotApplied {
+		refused = r.lastCall.Seq
+	}
+	err = store.db.QueryRow(ctx, store.schema.SQL(logIsWhole), r.header.ID, r.loggedSteps, r.header.Epoch, refused).Scan(&whole)
 	if err == nil && !whole {
 		r.recordings++
 		err = outbox.New(r.x.cfg.Pool).InTx(outbox.Apart(ctx), func(ctx context.Context, tx pgx.Tx) error { return r.record(ctx, tx, cause) })
@@ -70,11 +77,11 @@ func (r *run) record(ctx context.Context, tx pgx.Tx, cause error) error {
 	// The lock keeps a relay from claiming the saga before it has all its steps.
 	var outcome string
 	var epoch int64
-	if err := tx.QueryRow(ctx, sql(`select outcome, epoch from {{schema}}.saga where id = $1::uuid for update`), h.ID).Scan(&outcome, &epoch); err != nil {
+	if err := tx.QueryRow(ctx, sql(selectOutcome+` for update`), h.ID).Scan(&outcome, &epoch); err != nil {
 		return err
 	}
 	if r.isAnothers(outcome, epoch) {
-		return ErrInProgress // only if the repeat fails are the steps that it lacks to be undone
+		return ErrInProgress // this execution's calls are to be undone only if the repeat fails
 	}
 	if _, err := tx.Exec(ctx, sql(reopenSaga), h.ID, h.Owner, h.Epoch); err != nil {
 		return err

@@ -30,7 +30,7 @@ func (r *Relay) purgeLoop(ctx context.Context) {
 	}
 }
 
-// Saga ids are UUIDv7 and begin with their creation time in milliseconds, so the primary key finds the old sagas.
+// Saga ids are UUIDv7 and begin with the time of the saga or of its event, so the primary key finds the old sagas.
 // Deleting a saga frees its Work.ID, so the IDs of services other than $3 stay. See [Executor.scopesOf] for the slash.
 const purgeSagas = `
 with old as (

@@ -69,6 +69,9 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		err = closeErr
 		fault("closed")
 	}
+	if errors.Is(err, ErrFenced) && r.hasDurableSteps() {
+		r.reportUndoOfRepeat(ctx)
+	}
 	if err != nil && r.recordings < maxRecordings && r.recordOrRemember(cause, time.Now().Add(rememberFor)) {
 		return r.undo(ctx, cause) // the loss came during the rollback
 	}

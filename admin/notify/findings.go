@@ -226,7 +226,7 @@ select g.name, g.total, g.since, coalesce((
 	where s.saga_id = g.latest and s.state in ('DEAD', 'FAILED') and s.error is not null order by s.seq desc limit 1
 ), (select h.cause from {{schema}}.saga h where h.id = g.latest), '')
 from (
-	select name, count(*) as total, min(coalesce(settled_at, updated_at)) as since, max(id::text)::uuid as latest
+	select name, count(*) as total, min(coalesce(settled_at, updated_at)) as since, (array_agg(id order by created_at desc))[1] as latest
 	from {{schema}}.saga where outcome <> 'committed' and outcome = 'dead' group by name order by since limit 100
 ) g`
 

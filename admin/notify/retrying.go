@@ -46,7 +46,7 @@ select g.name, g.total, g.since, coalesce((
 	where s.saga_id = g.latest and s.state in ('FAILED', 'COMPENSATING') and s.error is not null order by s.seq desc limit 1
 ), '')
 from (
-	select name, count(*) as total, min(created_at) as since, max(id::text)::uuid as latest from {{schema}}.saga
+	select name, count(*) as total, min(created_at) as since, (array_agg(id order by created_at desc))[1] as latest from {{schema}}.saga
 	where ` + sibling.FailingSagaSQL + `
 	group by name order by since limit 100
 ) g`

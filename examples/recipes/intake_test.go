@@ -105,7 +105,7 @@ func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 	post("r-1", payment, http.StatusOK)
 	kind = "webhook.batch"
 	post("b-1", payment, http.StatusUnprocessableEntity)
-	unpaid := env.Write(intake.Received.New("n-1", []byte(`{"customer": "bob", "cents": null}`)))
+	unpaid := env.Write(intake.Received.New("n-1", []byte(`{"customer": "bob", "cents": 0}`)))
 	envelope := env.Write(intake.Received.New("e-1", []byte(`{"data": `+payment+`}`)))
 	env.Handle(intake.Rewards(env.Outbox))
 	env.Settle()

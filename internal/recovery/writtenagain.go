@@ -12,16 +12,19 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/sharedpayload"
+	"jetmesh/internal/tenant"
 )
 
 // A successor is a newer event that has a vanished event's key, or that is the same request of a flow.
 type successor struct {
 	ID         string
+	Tenant     string
 	TraceState string
 	Payload    string // its SHA-256 in hex; "" for a request
 }
 
-const successorColumns = `json_build_object('ID', id, 'TraceState', headers ->> 'tracestate', 'Payload', encode(sha256(payload), 'hex'))`
+const successorColumns = `json_build_object('ID', id, 'Tenant', headers ->> '` + tenant.Header + `',
+	'TraceState', headers ->> 'tracestate', 'Payload', encode(sha256(payload), 'hex'))`
 
 // selectSuccessors finds each message's successor, or null. A published event counts before the relay has copied it; the
 // key of a copy begins with its consumer.
@@ -38,7 +41,7 @@ select coalesce(json_agg(case when m.flow_key <> '' then (
 from unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[]) with ordinality m (type, aggregate_id, key, published_key, flow_key, flow_op, n)`
 
 // compareSuccessors sets WrittenAgain or KeyReusedBy in the events that have a successor. That stands for the same action if
-// it has the same cause or payload; see package action.
+// it has the same cause, or the same tenant and payload; see package action.
 func compareSuccessors(ctx context.Context, db database, messages streamread.Source, events []VanishedEvent) error {
 	successors, err := findSuccessors(ctx, db, events)
 	if err != nil {
@@ -53,8 +56,11 @@ func compareSuccessors(ctx context.Context, db database, messages streamread.Sou
 		cause, _ := lineage.Split(s.TraceState)
 		e.sameCause = e.event.Cause == cause.Lasting()
 		e.WrittenAgain = s.Payload == "" || e.event.Cause != "" && e.sameCause
-		if !e.WrittenAgain {
-			e.KeyReusedBy = s.ID
+		if e.WrittenAgain {
+			continue
+		}
+		e.KeyReusedBy = s.ID
+		if !tenant.Differ(e.Tenant, s.Tenant) {
 			undecided[e.seq] = i
 		}
 	}

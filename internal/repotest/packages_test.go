@@ -58,6 +58,7 @@ var packages = []string{
 	"internal/engine/traffic",
 	"internal/engine/startup",
 	"internal/engine/sibling",
+	"internal/engine/lastingid",
 	"internal/engine/taptypes",
 	"internal/engine/readers",
 	"mesh/event",

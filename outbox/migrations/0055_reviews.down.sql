@@ -11,3 +11,14 @@ begin
         and i.key = any(keys) and i.event_id = lower(note_to_fence.event_id) and i.handled_at = now();
     return found;
 end $$;
+
+create or replace function {{schema}}.second_note() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+    perform from {{schema}}.inbox i
+    where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, regexp_replace(new.key, '#[^#]*$', ''))
+        and i.aggregate not in (new.aggregate, new.aggregate >> 32 << 32) and i.aggregate >> 32 << 32 <> new.aggregate;
+    if not found then
+        return null;
+    end if;
+    return new;
+end $$;

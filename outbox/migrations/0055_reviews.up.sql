@@ -13,3 +13,16 @@ begin
         and i.key = any(keys) and i.event_id = lower(note_to_fence.event_id) and i.handled_at = now();
     return found;
 end $$;
+
+-- A handler that runs again after a restore may give its aggregate another id. Bits 26 to 51 of a digest are of the cause.
+create or replace function {{schema}}.second_note() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+    perform from {{schema}}.inbox i
+    where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, regexp_replace(new.key, '#[^#]*$', ''))
+        and i.aggregate not in (new.aggregate, new.aggregate >> 32 << 32) and i.aggregate >> 32 << 32 <> new.aggregate
+        and (nullif((i.digest >> 26) & 67108863, 0) = (new.digest >> 26) & 67108863) is not true;
+    if not found then
+        return null;
+    end if;
+    return new;
+end $$;

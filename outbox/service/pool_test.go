@@ -79,7 +79,7 @@ func TestRelayOutlastsAnUnansweredCreationOfAStream(t *testing.T) {
 	}
 	var log logtest.Log
 	env.Run("service", newService(t, service.Config{
-		DB: env.Pool, Relay: true, NATSURL: server.URL(), NATSOptions: natstest.LoseFirstCreation(t, nc),
+		DB: env.Pool, Relay: true, NATSURL: server.URL(), NATSOptions: natstest.LoseFirstCreations(t, nc),
 		Mesh: mesh.Config{Topology: mesh.Topology{MaxDeadBytes: 33 << 20}}, Logger: zerolog.New(&log),
 	}).Run)
 	meshtest.Await(t, "the relay to work", func() bool { return log.Has("relay works") })

@@ -17,7 +17,7 @@ import (
 
 func TestDefaultsComeFromTheEnv(t *testing.T) {
 	t.Parallel()
-	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Tenant: "tenant"}})
+	env := outboxtest.New(t, outboxtest.Config{Defaults: mesh.Defaults{Tenant: "org"}})
 	for name, c := range map[string]struct {
 		own    mesh.Defaults
 		tenant string
@@ -26,10 +26,10 @@ func TestDefaultsComeFromTheEnv(t *testing.T) {
 			Code: "charge", Retry: saga.Retry{Tries: 1},
 			Forward: func(context.Context, saga.Key, *sale, charge) (int, error) { return 1, nil },
 			Compensate: func(ctx context.Context, _ saga.Key, _ charge, _ *int) error {
-				return errors.New("closed:" + mesh.Header(ctx, "tenant"))
+				return errors.New("closed:" + mesh.Header(ctx, "org"))
 			},
 		}}})
-		err := saga.Execute(mesh.WithHeader(t.Context(), "tenant", "acme"), sagas.Executor, saga.Work[*sale]{
+		err := saga.Execute(mesh.WithHeader(t.Context(), "org", "acme"), sagas.Executor, saga.Work[*sale]{
 			Name: name, Aggregate: &sale{},
 			Logic: func(_ context.Context, s *sale) error { s.Require(charge{900}); return nil },
 			Save:  func(context.Context, pgx.Tx, *sale) error { return errors.New("sold out") },

@@ -127,12 +127,14 @@ func TestFlowKeepsTheHeadersOfItsStart(t *testing.T) {
 	sign("kit")
 	want("kit open yes", "kit open yes")
 
+	env.Headers = nil
+	start("erased")
 	store := flowstore.Store{DB: env.Pool}
-	rows, _, err := store.List(t.Context(), flowstore.Filter{AggregateID: "kit"}, 1, "")
+	rows, _, err := store.List(t.Context(), flowstore.Filter{AggregateID: "erased"}, 1, "")
 	check(err)
 	erased, err := store.Act(t.Context(), rows[0].ID, flowstore.Action{Name: flowstate.ActionErase})
-	if err != nil || rows[0].Headers == nil || erased.Headers != nil {
-		t.Errorf("an erasure left %v of %v: %v", erased.Headers, rows[0].Headers, err)
+	if err != nil || len(rows[0].Headers) != 2 || len(erased.Headers) != 1 || erased.Headers["tenant"] != "acme" {
+		t.Errorf("an erasure left %v of %v, want only the tenant: %v", erased.Headers, rows[0].Headers, err)
 	}
 
 	err = box.InTx(mesh.WithHeader(t.Context(), "tenant", "a\nb"), func(ctx context.Context, tx pgx.Tx) error { return runner.Start(ctx, tx, "wrong", 0) })

@@ -52,7 +52,8 @@ func nameOf(parts ...string) string {
 	return hex.EncodeToString(hash[:16])
 }
 
-// A Digest holds the checksums of an event's outbox, cause and payload. Inbox notes store it.
+// A Digest holds the checksums of an event's outbox, cause and payload. Inbox notes store it, and the trigger
+// second_note reads its cause.
 type Digest int64
 
 const (

@@ -394,6 +394,9 @@
     - "old sagas could not be purged"
   note: "Postgres is unreachable, or the schema is not migrated."
 - lines:
+    - "a saga was lost during its rollback and has begun again, so one of its calls may be undone"
+  note: "Check the saga's keys in the called systems. See [Lost sagas](docs/operating/runbook.md#lost-sagas)."
+- lines:
     - "the database had lost a saga's steps; they are recorded again"
   note: "A failover or a restore has lost commits. The saga is undone, or is dead if it may have committed. See [Postgres fails over](docs/operating/runbook.md#postgres-fails-over)."
 - lines:

@@ -3,15 +3,16 @@ package natstest
 import (
 	"bytes"
 	"net"
+	"regexp"
 	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 )
 
-// LoseFirstCreation returns the options of a connection whose first request to create a stream gets no answer. The
-// request goes to nc instead, so that the server does not report a missing responder.
-func LoseFirstCreation(tb testing.TB, nc *nats.Conn) []nats.Option {
+// LoseFirstCreations returns the options of a connection on which the first stream's creation gets no answer, twice: one
+// call of ApplyTopology makes both requests. They go to nc instead, so that the server does not report a missing responder.
+func LoseFirstCreations(tb testing.TB, nc *nats.Conn) []nats.Option {
 	tb.Helper()
 	_, err := nc.SubscribeSync("$NO.>")
 	if err == nil {
@@ -23,7 +24,12 @@ func LoseFirstCreation(tb testing.TB, nc *nats.Conn) []nats.Option {
 	return []nats.Option{nats.SetCustomDialer(new(losingDialer))}
 }
 
-type losingDialer struct{ lost atomic.Bool }
+type losingDialer struct {
+	first atomic.Value // the subject of the first creation
+	tries atomic.Int64
+}
+
+var creation = regexp.MustCompile(`\$JS\.API\.STREAM\.CREATE\.\S+ `)
 
 func (d *losingDialer) Dial(network, address string) (net.Conn, error) {
 	conn, err := net.Dial(network, address)
@@ -39,8 +45,11 @@ type losingConn struct {
 }
 
 func (c losingConn) Write(p []byte) (int, error) {
-	if create := []byte("$JS.API.STREAM.CREATE."); bytes.Contains(p, create) && !c.dialer.lost.Swap(true) {
-		p = bytes.Replace(p, create, []byte("$NO.API.STREAM.CREATE."), 1)
-	}
-	return c.Conn.Write(p)
+	return c.Conn.Write(creation.ReplaceAllFunc(p, func(subject []byte) []byte {
+		c.dialer.first.CompareAndSwap(nil, string(subject))
+		if c.dialer.first.Load() == string(subject) && c.dialer.tries.Add(1) <= 2 {
+			return bytes.Replace(subject, []byte("$JS"), []byte("$NO"), 1)
+		}
+		return subject
+	}))
 }

@@ -15,12 +15,14 @@ begin
 end $$;
 
 -- If its key is taken, a handler inserts the note again under key#digest. This drops that note, unless the key's note is
--- of another aggregate. It is a trigger because a handler's user may not read the inbox.
+-- of another aggregate and another cause, which is in bits 26 to 51 of the column digest. It is a trigger because a
+-- handler's user may not read the inbox.
 create function {{schema}}.second_note() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 begin
     perform from {{schema}}.inbox i
     where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, regexp_replace(new.key, '#[^#]*$', ''))
-        and i.aggregate not in (new.aggregate, new.aggregate >> 32 << 32) and i.aggregate >> 32 << 32 <> new.aggregate;
+        and i.aggregate not in (new.aggregate, new.aggregate >> 32 << 32) and i.aggregate >> 32 << 32 <> new.aggregate
+        and (nullif((i.digest >> 26) & 67108863, 0) = (new.digest >> 26) & 67108863) is not true;
     if not found then
         return null;
     end if;

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/travel"
@@ -102,6 +103,34 @@ func TestLostKeyOfAnotherAggregateRunsByItself(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		f.expectArrivals("invoice 1", "invoice 1")
+	})
+}
+
+// A handler that runs again after a failover may make another id for what it creates.
+func TestKeyWithTheSameCauseIsARepeatWhateverItsAggregate(t *testing.T) {
+	withFollowUps(t, func(f followUps) {
+		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error { return f.write(ctx, tx, mail("invoice", order)) }))
+		first, second := uuid.NewString(), uuid.NewString()
+		for order, cause := range []string{first, first, second} {
+			f.purge()
+			exec(f.t, f.shop, `select mesh.write('billing', 'order.placed', 'order', $1::int::text, to_jsonb($1::int), idempotency_key => 'order-of-cart:1',
+				headers => jsonb_build_object('tracestate', 'jetmesh=' || $2))`, order, cause)
+			time.Sleep(10 * time.Second)
+		}
+		f.expectArrivals("invoice 0", "invoice 2")
+	})
+}
+
+func TestEqualEventOfAnotherTenantHidesNoVanishedEvent(t *testing.T) {
+	withFollowUps(t, func(f followUps) {
+		f.start(f.onOrder(func(context.Context, pgx.Tx, string) error { return nil }))
+		f.loseAcmesOrder()
+		f.placeFor(f.shop, "bolt", 1, 10)
+		time.Sleep(10 * time.Second)
+		v, err := repair.FindVanished(f.t.Context(), f.shopOperator(), time.Time{})
+		if err != nil || v.KeysReused != 1 || v.WrittenAgain != 0 {
+			f.t.Errorf("got %+v, want acme's event with a reused key; error: %v", v, err)
+		}
 	})
 }
 

@@ -31,8 +31,8 @@ func (c *recoverCall) warnOfLostSagas(ctx context.Context) error {
 	if !since.IsZero() {
 		period = "from after " + operate.Time(since)
 	}
-	c.lostSagas = "Sagas " + period + " may be lost, with their calls still in effect. A repeated request may " +
-		"make those calls a second time, with new keys. The runbook's section \"Lost sagas\" says how to find them."
+	c.lostSagas = "Sagas " + period + " may be lost, with their calls still in effect. A repeated request, or a handler without a Work.ID, " +
+		"may make those calls a second time, with new keys. The runbook's section \"Lost sagas\" says how to find them."
 	c.report.Warnings = append(c.report.Warnings, c.lostSagas)
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 func TestStartingRelayRepeatsAnUnansweredCreationOfAStream(t *testing.T) {
 	t.Parallel()
 	server, other := natstest.Start(t)
-	nc, err := mesh.Connect(server.URL(), natstest.LoseFirstCreation(t, other)...)
+	nc, err := mesh.Connect(server.URL(), natstest.LoseFirstCreations(t, other)...)
 	if err != nil {
 		t.Fatal(err)
 	}
