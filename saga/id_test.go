@@ -5,6 +5,7 @@ package saga_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,6 +49,68 @@ func TestHandlerThatRunsALostSagaAgainChargesOnce(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("billing"))[0].Row.ID, outbox.StatusDispatched)
 	if effects, orders := w.liveEffects(), query[int](w, `select count(*)::int from orders`); effects != 2 || orders != 1 {
 		t.Errorf("%d effects and %d orders, want 2 and 1", effects, orders)
+	}
+}
+
+func TestHandlersRetryAndReplayRunAnUndoneSagaAgain(t *testing.T) {
+	t.Parallel()
+	w, env := newWorld(t), meshtest.New(t)
+	x := w.executor()
+	var mended atomic.Bool
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		if mended.Load() {
+			return sell(ctx, x, "", ok)
+		}
+		err := sell(ctx, x, "save", ok)
+		if d.Attempt > 1 {
+			return mesh.Permanent(err)
+		}
+		return err
+	}))
+	env.Relay(outbox.RelayConfig{})
+	id := env.Write(meshtest.Event("billing"))[0].Row.ID
+	meshtest.Await(t, "the event's exhaustion", func() bool {
+		row, attempts := env.Row(id)
+		return row.Status == outbox.StatusFailed && len(attempts) == 2
+	})
+	mended.Store(true)
+	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Replay(t.Context(), id, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(id, outbox.StatusDispatched)
+	if sagas := query[int](w, `select count(*)::int from mesh.saga`); sagas != 3 || w.liveEffects() != 1 {
+		t.Errorf("%d sagas and %d effects, want 3 and 1", sagas, w.liveEffects())
+	}
+}
+
+func TestOnlyARetryOfItsHandlerFreesAFailedID(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	x := w.executor()
+	first := newOrigin()
+	retry := func(o lineage.Origin, name string) context.Context {
+		o.Retry = name
+		return handling(t, o)
+	}
+	for _, ctx := range []context.Context{handling(t, first), retry(first, "2")} {
+		if err := sell(ctx, x, "rule", ok); !errors.Is(err, ruleBig) || errors.As(err, new(*saga.RepeatedError)) {
+			t.Fatalf("got %v, want the broken rule of a new saga", err)
+		}
+	}
+	for who, ctx := range map[string]context.Context{
+		"a client": t.Context(), "a duplicate": handling(t, first), "the retry after a crash": retry(first, "2"), "another event's retry": retry(newOrigin(), "3"),
+	} {
+		if err := sell(ctx, x, "", ok); !errors.As(err, new(*saga.RepeatedError)) {
+			t.Errorf("%s got %v, want a RepeatedError", who, err)
+		}
+	}
+	if err := sell(retry(first, "3"), x, "", ok); err != nil {
+		t.Fatal(err)
+	}
+	w.exec(`delete from mesh.saga_step where saga_id in (select id from mesh.saga where outcome = 'committed');
+		delete from mesh.saga where outcome = 'committed'; delete from orders`)
+	if err := sell(retry(first, "4"), x, "", ok); err != nil || w.liveEffects() != 1 {
+		t.Errorf("after the loss of the last try: error %v and %d effects, want 1", err, w.liveEffects())
 	}
 }
 

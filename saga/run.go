@@ -22,6 +22,7 @@ type run struct {
 	request     request
 	scopes      []string // see [Executor.scopesOf]
 	tries       tries
+	handler     handlerRun
 	logger      zerolog.Logger
 	header      sagaHeader
 	headers     map[string]string // those of the context that travel
@@ -161,16 +162,20 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	if err != nil {
 		return ctx, fmt.Errorf("saga: make an id: %w", err)
 	}
+	ref, err := r.newRef(ctx, id)
+	if err != nil {
+		return ctx, err
+	}
 	var traced mesh.Event
 	traced.Trace(ctx)
 	r.header = sagaHeader{
-		sagaRef: r.newRef(ctx, id), Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
+		sagaRef: ref, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
 	travel.List(r.x.cfg.ContextHeaders).Fill(ctx, &traced)
 	r.headers = traced.Headers
-	if len(r.headers) > 0 {
-		state, _ := encode(storedFailure{Headers: r.headers}) // strings always encode
+	if len(r.headers) > 0 || r.handler.Cause != "" {
+		state, _ := encode(storedFailure{Headers: r.headers, Handler: r.handler}) // strings always encode
 		r.header.undoState = string(state)
 	}
 	ctx = mesh.WithTraceID(ctx, traced.TraceID)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strconv"
 	"sync"
 	"time"
 
@@ -91,6 +92,9 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	origin := lineage.Origin{ID: cmd.ID, AggregateID: cmd.AggregateID, Time: cmd.CreatedAt}
 	if cmd.NotBefore.After(origin.Time) {
 		origin.Time = cmd.NotBefore
+	}
+	if last := cmd.lastAttempt(); last > 0 {
+		origin.Retry = strconv.Itoa(last)
 	}
 	ctx = event.TraceContext(lineage.Handling(ctx, lineage.Cause{ID: cmd.ID}, origin))
 	ctx = travel.Only(ctx, maps.Clone(cmd.Headers))

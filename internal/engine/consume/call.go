@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -50,6 +51,9 @@ func (d *delivery) call(handlers context.Context) {
 		handlers = sibling.DespiteNote(handlers)
 	}
 	d.runSuffix = d.suffix()
+	if d.attempt > 1 || d.record != nil && isOperatorsReplay(d.record) {
+		d.retryName = fmt.Sprint(d.event.Generation, "/", d.attempt)
+	}
 	handlers, h = d.withFunction(handlers, h)
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	running, cancel := context.WithCancelCause(handlers)
@@ -243,7 +247,7 @@ func (d *delivery) Origin() lineage.Origin {
 	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
 	return lineage.Origin{
 		ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), Subscriber: d.r.sub.Name, AggregateID: e.AggregateID,
-		Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored),
+		Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored), Retry: d.retryName,
 	}
 }
 

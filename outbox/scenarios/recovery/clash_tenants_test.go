@@ -109,7 +109,9 @@ func TestLostKeyOfAnotherAggregateRunsByItself(t *testing.T) {
 // A handler that runs again after a failover may make another id for what it creates.
 func TestKeyWithTheSameCauseIsARepeatWhateverItsAggregate(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
-		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error { return f.write(ctx, tx, mail("invoice", order)) }))
+		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error {
+			return f.write(ctx, tx, mail("invoice", order))
+		}))
 		first, second := uuid.NewString(), uuid.NewString()
 		for order, cause := range []string{first, first, second} {
 			f.purge()
