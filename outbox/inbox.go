@@ -10,9 +10,12 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/quantity"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -129,20 +132,23 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 
 // forgetNotes deletes the inbox notes of some events, so that the subscription's [Handle] handlers run again for them.
 func (d Database) forgetNotes(ctx context.Context, subscription string, rows []Row) (n int, err error) {
-	var subscriptions, consumers, types, keys, aggregates []string
+	var subscriptions, consumers, types, keys, aggregates, digests []string
 	for _, r := range rows {
 		if r.Purged() {
 			continue
 		}
+		cause, _ := lineage.Split(r.TraceState)
+		digest := action.DigestOf(&mesh.Event{Cause: cause.Lasting()})
 		for _, key := range inbox.Keys(&r.Event) {
 			subscriptions = append(subscriptions, subscription)
 			consumers = append(consumers, r.Consumer)
 			types = append(types, r.Type)
 			keys = append(keys, key)
 			aggregates = append(aggregates, inbox.Aggregate(&r.Event))
+			digests = append(digests, fmt.Sprint(int64(digest)))
 		}
 	}
-	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys, aggregates).Scan(&n); err != nil {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys, aggregates, digests).Scan(&n); err != nil {
 		return 0, fmt.Errorf("outbox: delete inbox notes in %s: %w", d.name(), err)
 	}
 	return n, nil

@@ -83,8 +83,8 @@ type Work[A Aggregate] struct {
 	// ID is an idempotency key, such as the Idempotency-Key header of an HTTP request: the work runs at most once. If
 	// the service has already executed a work with this Name and ID for the context's tenant, no callback runs. The error
 	// is then a [*TakenError] if Request differs, or else nil (the first execution committed), [ErrInProgress] or a
-	// [*RepeatedError]. A work that failed before it called any action runs again, and so does one that is undone, in a
-	// retry of its handler. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; not with Config.InMemory.
+	// [*RepeatedError]. A work that failed before it called any action runs again, and so does one that is undone, after a
+	// handler has returned its error. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; not with Config.InMemory.
 	//
 	// In a [Unit], the ID is stored under the first Name, so add the work with the ID first.
 	ID string

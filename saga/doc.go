@@ -81,6 +81,7 @@
 //     from memory. If its header is missing after COMMIT was sent, it is recorded as dead, and nothing is undone.
 //   - In a handler, the id of a saga with a Work.ID comes from the event. If the saga is lost and the handler runs again,
 //     its calls have their former keys. Each such execution begins with an epoch of its own.
+//   - If a handler returns the error of a compensated saga, that saga gives up its Work.ID. The next try's id follows from its id.
 //   - If no relay runs, any executor with its actions claims an overdue saga; see [New].
 //   - The executor's immediate rollback and the relay run the same Compensate, with the stored request and result.
 //     Leases and delays use only the database's clock.

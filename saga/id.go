@@ -2,6 +2,7 @@ package saga
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,38 +12,28 @@ import (
 	"jetmesh/internal/engine/lineage"
 )
 
-// A handlerRun names the run of a handler that has begun a saga with a Work.ID. It is zero for any other saga.
-type handlerRun struct {
-	Subscriber string `json:"subscriber,omitempty"`
-	Cause      string `json:"cause"`
-	Retry      string `json:"retry,omitempty"` // see [lineage.Origin]
+// A skipped step may have kept its effect.
+const freeID = `
+update {{schema}}.saga h set request_id = null, request_digest = null where id = $1::uuid and outcome = 'compensated'
+	and not exists (select from {{schema}}.saga_step s where s.saga_id = h.id and s.state = 'SKIPPED')`
 
-	at time.Time // of the cause
-}
-
-func handlerRunOf(ctx context.Context) handlerRun {
-	origin, _ := lineage.OriginOf(ctx, "")
-	cause, at := lastingid.Cause(ctx, "", time.Now())
-	return handlerRun{Subscriber: origin.Subscriber, Cause: cause, Retry: origin.Retry, at: at}
-}
-
-// retries reports whether the earlier run has failed, and this one is a later attempt at its event. After a mere crash, the
-// earlier run may have acted on its saga's failure.
-func (h handlerRun) retries(earlier handlerRun) bool {
-	return h.Subscriber == earlier.Subscriber && h.Cause == earlier.Cause && h.Retry != "" && h.Retry != earlier.Retry
-}
-
-// freeForRetry takes the Work.ID from a saga that is undone, if its handler has asked for another try.
-func (r *run) freeForRetry(ctx context.Context, first *storedRequest) (freed bool, err error) {
-	var failure storedFailure
-	if first.differs || first.outcome != OutcomeCompensated || decode([]byte(first.result), &failure) != nil || !r.handler.retries(failure.Handler) {
-		return false, nil
+// freeForRetry frees the Work.ID of an undone saga if the handler returns the saga's error, and so asks for another try. A
+// handler that does anything else may have acted on the failure, as by charging another card.
+func (r *run) freeForRetry(ctx context.Context, failure error) {
+	id := r.header.ID
+	if repeated, is := failure.(*RepeatedError); is {
+		id = repeated.Saga
+	} else if failure == nil || r.loggedSteps == 0 {
+		return
 	}
-	const free = `update {{schema}}.saga set request_id = null, request_digest = null where id = $1::uuid`
-	if _, err := r.x.store.db.Exec(ctx, r.x.store.schema.SQL(free), first.id); err != nil {
-		return false, fmt.Errorf("saga: free Work.ID: %w", err)
-	}
-	return true, nil
+	lineage.OnFailure(ctx, func(returned error) {
+		if !errors.Is(returned, failure) {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
+		defer cancel()
+		_, _ = r.x.store.db.Exec(ctx, r.x.store.schema.SQL(freeID), id) // else the retry gets a RepeatedError, and frees it
+	})
 }
 
 // newRef returns the id and the first epoch of a saga. A handler's saga with a Work.ID gets the same id when a failover has
@@ -51,31 +42,32 @@ func (r *run) freeForRetry(ctx context.Context, first *storedRequest) (freed boo
 // Outside a handler, the id stays new. A client repeats a request that has failed, and many gateways answer the key of a
 // refunded charge with its first success.
 func (r *run) newRef(ctx context.Context, fresh uuid.UUID) (sagaRef, error) {
-	h, now := r.handler, time.Now()
-	if len(r.queue) == 0 || !lastingid.CanDerive(h.at, now) || r.x.relay.mayHavePurged(now.Sub(h.at)) {
+	now := time.Now()
+	cause, at := lastingid.Cause(ctx, "", now)
+	if r.request.id == "" || len(r.queue) == 0 || !lastingid.CanDerive(at, now) || r.x.relay.mayHavePurged(now.Sub(at)) {
 		return sagaRef{ID: fresh.String(), Epoch: 1}, nil
 	}
-	// Two subscribers of a topic may have the same Work.ID in their databases.
-	work := fmt.Sprintf("%q %q %q %q %x", h.Subscriber, r.x.cfg.Schema, r.ownScope(), r.name(), r.request.digest)
+	origin, _ := lineage.OriginOf(ctx, "") // two subscribers of a topic may have the same Work.ID in their databases
+	work := fmt.Sprintf("%q %q %q %q %x", origin.Subscriber, r.x.cfg.Schema, r.ownScope(), r.name(), r.request.digest)
 	// Logic may ask for other calls the second time, and one action must not get another's key.
 	for _, q := range r.queue {
 		if act, err := r.x.cfg.Registry.resolve(q.value, q.work.aggregate()); err == nil { // preflight reports the error
 			work += fmt.Sprintf(" %q", act.code)
 		}
 	}
-	id := lastingid.Derive(work, r.request.id, h.Cause, h.at)
-	// The id of a retry follows from that of the failed saga before it.
-	for failed := h.Retry != ""; failed; {
-		const hasFailed = `select exists (select from {{schema}}.saga where id = $1::uuid and request_id is null)`
-		if err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(hasFailed), id).Scan(&failed); err != nil {
+	const wasFreed = `select exists (select from {{schema}}.saga where id = $1::uuid and request_id is null)`
+	for {
+		id := lastingid.Derive(work, r.request.id, cause, at)
+		var freed bool
+		if err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(wasFreed), id).Scan(&freed); err != nil {
 			return sagaRef{}, fmt.Errorf("saga: look up earlier tries: %w", explainSchema(err))
 		}
-		if failed {
-			id = lastingid.Derive(work, r.request.id, id, h.at)
+		if !freed {
+			// The lost execution may still be running. Its own epoch keeps it out of this one's rows.
+			return sagaRef{ID: id, Epoch: now.UnixMicro()}, nil
 		}
+		cause = id // each try follows from the one before it
 	}
-	// The lost execution may still be running. Its own epoch keeps it out of this one's rows.
-	return sagaRef{ID: id, Epoch: now.UnixMicro()}, nil
 }
 
 // isAnothers reports whether a repeat has begun the saga again, after a failover took it from this execution.

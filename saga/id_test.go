@@ -83,33 +83,34 @@ func TestHandlersRetryAndReplayRunAnUndoneSagaAgain(t *testing.T) {
 	}
 }
 
-func TestOnlyARetryOfItsHandlerFreesAFailedID(t *testing.T) {
+func TestOnlyAHandlerThatReturnsTheErrorFreesAFailedID(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	x := w.executor()
-	first := newOrigin()
-	retry := func(o lineage.Origin, name string) context.Context {
-		o.Retry = name
-		return handling(t, o)
+	x, origin := w.executor(), newOrigin()
+	attempt := func(fail string, returns func(error) error) error {
+		ctx := handling(t, origin)
+		err := sell(ctx, x, fail, ok)
+		lineage.Returned(ctx, returns(err))
+		return err
 	}
-	for _, ctx := range []context.Context{handling(t, first), retry(first, "2")} {
-		if err := sell(ctx, x, "rule", ok); !errors.Is(err, ruleBig) || errors.As(err, new(*saga.RepeatedError)) {
-			t.Fatalf("got %v, want the broken rule of a new saga", err)
+	wraps := func(err error) error { return errors.Join(errors.New("sell"), err) }
+	expectRepeat := func(after string, returns func(error) error) {
+		t.Helper()
+		if err := attempt("", returns); !errors.As(err, new(*saga.RepeatedError)) {
+			t.Fatalf("after %s: got %v, want a RepeatedError", after, err)
 		}
 	}
-	for who, ctx := range map[string]context.Context{
-		"a client": t.Context(), "a duplicate": handling(t, first), "the retry after a crash": retry(first, "2"), "another event's retry": retry(newOrigin(), "3"),
-	} {
-		if err := sell(ctx, x, "", ok); !errors.As(err, new(*saga.RepeatedError)) {
-			t.Errorf("%s got %v, want a RepeatedError", who, err)
-		}
-	}
-	if err := sell(retry(first, "3"), x, "", ok); err != nil {
+	_ = attempt("rule", func(error) error { return nil })
+	expectRepeat("a handler's success", func(error) error { return errors.New("the fallback's mail has failed") })
+	w.exec(`update mesh.saga_step set state = 'SKIPPED'`)
+	expectRepeat("another error", wraps)
+	w.exec(`update mesh.saga_step set state = 'COMPENSATED'`)
+	expectRepeat("a skipped step", wraps)
+	if err := attempt("", wraps); err != nil {
 		t.Fatal(err)
 	}
-	w.exec(`delete from mesh.saga_step where saga_id in (select id from mesh.saga where outcome = 'committed');
-		delete from mesh.saga where outcome = 'committed'; delete from orders`)
-	if err := sell(retry(first, "4"), x, "", ok); err != nil || w.liveEffects() != 1 {
+	w.exec(`delete from mesh.saga_step where state = 'CONFIRMED'; delete from mesh.saga where outcome = 'committed'; delete from orders`)
+	if err := attempt("", wraps); err != nil || w.liveEffects() != 1 {
 		t.Errorf("after the loss of the last try: error %v and %d effects, want 1", err, w.liveEffects())
 	}
 }

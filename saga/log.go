@@ -23,7 +23,7 @@ type sagaHeader struct {
 	TraceID string
 	Lease   time.Duration
 
-	undoState string // the JSON of a [storedFailure] with the handler and the headers that travel; "" without both
+	undoState string // the JSON of a [storedFailure] with the headers that travel; "" if there are none
 }
 
 // A loggedStep is one action call as the saga log stores it.

@@ -52,8 +52,8 @@ func (e *TakenError) Error() string {
 }
 
 // A RepeatedError is returned for a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied]
-// give the same results for it as for the original error. To try again, use a new ID. A handler need not: once its saga
-// is undone, its next retry or replay runs the saga again.
+// give the same results for it as for the original error. To try again, use a new ID. A handler need not: if it returns
+// the error of a saga that is undone, the ID is free for its retry.
 type RepeatedError struct {
 	Saga    string // the id of the first execution's saga
 	Outcome string // OutcomeAborting, OutcomeCompensated or OutcomeDead
@@ -62,14 +62,13 @@ type RepeatedError struct {
 }
 
 // A storedFailure is the column result of a saga that has not committed. It classifies the saga's error, to build the
-// RepeatedError for a repeated request. It has the Handler from the start, and the Headers for a relay's compensations.
+// RepeatedError for a repeated request. It has the Headers from the start, for a relay's compensations.
 type storedFailure struct {
 	Broken     RuleErrors `json:"broken,omitempty"`
 	NotApplied bool       `json:"notApplied,omitempty"`
 	Conflict   bool       `json:"conflict,omitempty"`
 
 	Headers map[string]string `json:"headers,omitempty"`
-	Handler handlerRun        `json:"handler,omitzero"`
 }
 
 func (e *RepeatedError) Error() string {
@@ -130,15 +129,8 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r.handler = handlerRunOf(ctx)
 	if first != nil {
-		freed, err := r.freeForRetry(ctx, first)
-		if err != nil {
-			return false, err
-		}
-		if !freed {
-			return true, r.repeat(first)
-		}
+		return true, r.repeat(first)
 	}
 	if err = r.execute(ctx); err == nil || r.loggedSteps > 0 {
 		return false, err
@@ -284,13 +276,13 @@ func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-// storeResult stores Work.Result. Without one it removes the [storedFailure], which a repeat would take for the result.
+// storeResult stores Work.Result. Without one it removes the stored headers, which a repeat would take for the result.
 func (r *run) storeResult(ctx context.Context, tx pgx.Tx) (err error) {
 	var result []byte
 	switch {
 	case r.request.result != nil:
 		result, err = encode(r.request.result)
-	case r.request.id == "" || r.loggedSteps == 0 || r.header.undoState == "":
+	case r.request.id == "" || r.loggedSteps == 0 || len(r.headers) == 0:
 		return nil
 	}
 	if err == nil {
@@ -318,7 +310,7 @@ func (r *run) warnOfLostResult(ctx context.Context) {
 // storeFailure stores the classification of cause for repeated requests. It runs before the saga is settled, so that a
 // repeated request never sees the failure without its broken rules.
 func (r *run) storeFailure(ctx context.Context, cause error) error {
-	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict), r.headers, r.handler}
+	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict), r.headers}
 	if r.request.id == "" || len(f.Broken) == 0 && !f.NotApplied && !f.Conflict {
 		return nil
 	}

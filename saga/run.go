@@ -22,7 +22,6 @@ type run struct {
 	request     request
 	scopes      []string // see [Executor.scopesOf]
 	tries       tries
-	handler     handlerRun
 	logger      zerolog.Logger
 	header      sagaHeader
 	headers     map[string]string // those of the context that travel
@@ -53,6 +52,7 @@ func (r *run) run(ctx context.Context) (err error) {
 		err = r.execute(ctx)
 	} else {
 		repeated, err = r.executeOnce(ctx)
+		r.freeForRetry(ctx, err)
 	}
 	r.warnOfCopiedAggregates(ctx)
 	r.x.countExecution(repeated, err)
@@ -174,8 +174,8 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	}
 	travel.List(r.x.cfg.ContextHeaders).Fill(ctx, &traced)
 	r.headers = traced.Headers
-	if len(r.headers) > 0 || r.handler.Cause != "" {
-		state, _ := encode(storedFailure{Headers: r.headers, Handler: r.handler}) // strings always encode
+	if len(r.headers) > 0 {
+		state, _ := encode(storedFailure{Headers: r.headers}) // strings always encode
 		r.header.undoState = string(state)
 	}
 	ctx = mesh.WithTraceID(ctx, traced.TraceID)

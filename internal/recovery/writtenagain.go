@@ -41,7 +41,7 @@ select coalesce(json_agg(case when m.flow_key <> '' then (
 from unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[]) with ordinality m (type, aggregate_id, key, published_key, flow_key, flow_op, n)`
 
 // compareSuccessors sets WrittenAgain or KeyReusedBy in the events that have a successor. That stands for the same action if
-// it has the same cause, or the same tenant and payload; see package action.
+// it has the same tenant, and the same cause or payload; see package action.
 func compareSuccessors(ctx context.Context, db database, messages streamread.Source, events []VanishedEvent) error {
 	successors, err := findSuccessors(ctx, db, events)
 	if err != nil {
@@ -55,12 +55,13 @@ func compareSuccessors(ctx context.Context, db database, messages streamread.Sou
 		e := &events[i]
 		cause, _ := lineage.Split(s.TraceState)
 		e.sameCause = e.event.Cause == cause.Lasting()
-		e.WrittenAgain = s.Payload == "" || e.event.Cause != "" && e.sameCause
+		sameTenant := !tenant.Differ(e.Tenant, s.Tenant)
+		e.WrittenAgain = s.Payload == "" || e.event.Cause != "" && e.sameCause && sameTenant
 		if e.WrittenAgain {
 			continue
 		}
 		e.KeyReusedBy = s.ID
-		if !tenant.Differ(e.Tenant, s.Tenant) {
+		if sameTenant {
 			undecided[e.seq] = i
 		}
 	}

@@ -14,13 +14,15 @@ begin
     return found;
 end $$;
 
--- A handler that runs again after a restore may give its aggregate another id. Bits 26 to 51 of a digest are of the cause.
+-- A handler that runs again after a restore may give its aggregate another id. So one outbox, cause and tenant make a
+-- repeat. A digest has the cause in bits 26 to 51, and the outbox above them. The lower half of aggregate is the tenant.
 create or replace function {{schema}}.second_note() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 begin
     perform from {{schema}}.inbox i
     where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, regexp_replace(new.key, '#[^#]*$', ''))
         and i.aggregate not in (new.aggregate, new.aggregate >> 32 << 32) and i.aggregate >> 32 << 32 <> new.aggregate
-        and (nullif((i.digest >> 26) & 67108863, 0) = (new.digest >> 26) & 67108863) is not true;
+        and (i.digest >> 26 = new.digest >> 26 and (i.digest >> 26) & 67108863 <> 0
+            and i.aggregate & 4294967295 = new.aggregate & 4294967295) is not true;
     if not found then
         return null;
     end if;

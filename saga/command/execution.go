@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"strconv"
 	"sync"
 	"time"
 
@@ -93,9 +92,6 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	if cmd.NotBefore.After(origin.Time) {
 		origin.Time = cmd.NotBefore
 	}
-	if last := cmd.lastAttempt(); last > 0 {
-		origin.Retry = strconv.Itoa(last)
-	}
 	ctx = event.TraceContext(lineage.Handling(ctx, lineage.Cause{ID: cmd.ID}, origin))
 	ctx = travel.Only(ctx, maps.Clone(cmd.Headers))
 	if tracer := e.runner.executor.m.Tracer(); tracer != nil {
@@ -113,7 +109,9 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 		}()
 	}
 	invoke.Try(ctx, e.runner.executor.cfg.Timeout, &e.failure, func(ctx context.Context) error {
-		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1})
+		err := handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1})
+		lineage.Returned(ctx, err)
+		return err
 	})
 }
 

@@ -7,6 +7,7 @@
 // An operator may run a clash. Its handler then makes the same keys as for the earlier event, and so do the handlers of
 // what it writes. So the run has a [Suffix], which travels in a header and is added to each of those keys.
 //
-// If the outbox has given the key to another tenant or aggregate, the event is certainly new, and runs with a suffix at once.
+// If the outbox has given the key to another tenant or aggregate, the event is new, and runs with a suffix at once. Only the
+// same cause and tenant still make it a repeat, since a handler that runs again may give its aggregate another id.
 // Where no inbox can tell that, the handler fails on a key that is [Taken]. That is a clash too.
 package action

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -51,9 +50,6 @@ func (d *delivery) call(handlers context.Context) {
 		handlers = sibling.DespiteNote(handlers)
 	}
 	d.runSuffix = d.suffix()
-	if d.attempt > 1 || d.record != nil && isOperatorsReplay(d.record) {
-		d.retryName = fmt.Sprint(d.event.Generation, "/", d.attempt)
-	}
 	handlers, h = d.withFunction(handlers, h)
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	running, cancel := context.WithCancelCause(handlers)
@@ -84,6 +80,7 @@ func (d *delivery) call(handlers context.Context) {
 			Event: &d.event, Subscription: d.r.sub.Name, Clock: d.r.pool.bus, Log: &d.r.log,
 			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
 		})
+		lineage.Returned(ctx, err)
 		if earlier := d.repeat.Swap(nil); earlier != nil && err == nil {
 			return d.checkRepeat(ctx, earlier)
 		}
@@ -247,7 +244,7 @@ func (d *delivery) Origin() lineage.Origin {
 	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
 	return lineage.Origin{
 		ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), Subscriber: d.r.sub.Name, AggregateID: e.AggregateID,
-		Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored), Retry: d.retryName,
+		Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored),
 	}
 }
 

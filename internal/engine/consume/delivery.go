@@ -48,7 +48,6 @@ type delivery struct {
 	repeat     atomic.Pointer[sibling.Repeat] // see [sibling.Recall.NoteRepeat]
 	clash      atomic.Pointer[clashError]     // set if that note is of another action
 	runSuffix  string                         // see [delivery.suffix]; set before the deadline, after which the record may change
-	retryName  string                         // see [lineage.Origin]; set with runSuffix
 	ownSuffix  atomic.Pointer[string]         // see [sibling.Recall.SetApart]
 	half       *gather.Half                   // set once the event's batch was split
 	passedOver bool                           // no handler ran, so the aggregate's next event need not wait for the ack

@@ -30,6 +30,7 @@ type handlerContext struct {
 	cause   Cause
 	handled Handled
 	batch   atomic.Pointer[Batch] // set once the event is in one
+	hooks   atomic.Pointer[failureHook]
 }
 
 type causeKey struct{}

@@ -12,8 +12,6 @@ type Origin struct {
 	AggregateID string
 	Time        time.Time     // by the writer's clock
 	Age         time.Duration // how long ago the mesh stored it, by the mesh's clock
-	// Retry names an attempt that follows a recorded failure, and is otherwise "". A run after a crash keeps the name.
-	Retry string
 }
 
 // Origin implements [Handled].

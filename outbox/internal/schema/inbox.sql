@@ -15,14 +15,17 @@ begin
 end $$;
 
 -- If its key is taken, a handler inserts the note again under key#digest. This drops that note, unless the key's note is
--- of another aggregate and another cause, which is in bits 26 to 51 of the column digest. It is a trigger because a
--- handler's user may not read the inbox.
+-- of another aggregate. It is a trigger because a handler's user may not read the inbox.
+--
+-- A handler that runs again after a restore may give its aggregate another id. So one outbox, cause and tenant make a
+-- repeat. A digest has the cause in bits 26 to 51, and the outbox above them. The lower half of aggregate is the tenant.
 create function {{schema}}.second_note() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 begin
     perform from {{schema}}.inbox i
     where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, regexp_replace(new.key, '#[^#]*$', ''))
         and i.aggregate not in (new.aggregate, new.aggregate >> 32 << 32) and i.aggregate >> 32 << 32 <> new.aggregate
-        and (nullif((i.digest >> 26) & 67108863, 0) = (new.digest >> 26) & 67108863) is not true;
+        and (i.digest >> 26 = new.digest >> 26 and (i.digest >> 26) & 67108863 <> 0
+            and i.aggregate & 4294967295 = new.aggregate & 4294967295) is not true;
     if not found then
         return null;
     end if;

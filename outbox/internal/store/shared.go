@@ -32,12 +32,15 @@ func HandlerSucceeded(rec *mesh.Record) bool {
 	return last.ErrorCode == "" && last.Generation == rec.Generation
 }
 
+// DeleteInboxNotes deletes the notes for which the trigger second_note drops an event: those of its aggregate or its cause.
 const DeleteInboxNotes = `
 with gone as (
 	delete from {{schema}}.inbox i
-	using unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[]::bigint[]) as u (subscription, consumer, event_type, key, aggregate)
+	using unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[]::bigint[], $6::text[]::bigint[])
+		as u (subscription, consumer, event_type, key, aggregate, digest)
 	where (i.subscription, i.consumer, i.event_type, i.key) = (u.subscription, u.consumer, u.event_type, u.key)
-		and (i.aggregate in (u.aggregate, u.aggregate >> 32 << 32) or i.aggregate >> 32 << 32 = u.aggregate) is not false
+		and ((i.aggregate in (u.aggregate, u.aggregate >> 32 << 32) or i.aggregate >> 32 << 32 = u.aggregate) is not false
+			or (i.digest >> 26) & 67108863 = nullif((u.digest >> 26) & 67108863, 0))
 	returning 1
 )
 select count(*) from gone`

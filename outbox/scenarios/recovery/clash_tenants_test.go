@@ -113,13 +113,16 @@ func TestKeyWithTheSameCauseIsARepeatWhateverItsAggregate(t *testing.T) {
 			return f.write(ctx, tx, mail("invoice", order))
 		}))
 		first, second := uuid.NewString(), uuid.NewString()
-		for order, cause := range []string{first, first, second} {
+		for order, c := range []struct {
+			outbox        *meshtest.Env
+			cause, tenant string
+		}{{f.shop, first, "acme"}, {f.shop, first, "acme"}, {f.shop, second, "acme"}, {f.shop, first, "bolt"}, {f.billing, first, "acme"}} {
 			f.purge()
-			exec(f.t, f.shop, `select mesh.write('billing', 'order.placed', 'order', $1::int::text, to_jsonb($1::int), idempotency_key => 'order-of-cart:1',
-				headers => jsonb_build_object('tracestate', 'jetmesh=' || $2))`, order, cause)
+			exec(f.t, c.outbox, `select mesh.write('billing', 'order.placed', 'order', $1::int::text, to_jsonb($1::int), idempotency_key => 'order-of-cart:1',
+				tracestate => 'jetmesh=' || $2, headers => jsonb_build_object('tenant', $3::text))`, order, c.cause, c.tenant)
 			time.Sleep(10 * time.Second)
 		}
-		f.expectArrivals("invoice 0", "invoice 2")
+		f.expectArrivals("invoice 0", "invoice 2", "invoice 3", "invoice 4")
 	})
 }
 
