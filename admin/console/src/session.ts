@@ -39,7 +39,7 @@ export function caller(): string {
 }
 
 /** Where the browser keeps the user's last searches. */
-export const findsKey = `jetmesh.finds ${root}`;
+export const findsKey = 'jetmesh.finds';
 
 /** Where it notes whose session it has. Tabs share the cookie, and learn from this note that it has changed. */
 const userKey = `jetmesh.user ${root}`;

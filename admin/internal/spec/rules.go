@@ -44,8 +44,8 @@ func ruleOf(broken jsonschema.ErrorKind) string {
 	case *kind.Maximum:
 		limit, _ := k.Want.Float64()
 		return english.Sprintf("must be at most %v", number.Decimal(limit))
-	case *kind.Format: // the document has no other format of strings
-		return "must be a time such as 2026-01-31T08:00:00Z"
+	case *kind.Format:
+		return k.Err.Error()
 	}
 	return broken.LocalizedString(english)
 }

@@ -112,8 +112,8 @@ function reasonOf(problem: Problem, marked: ReadonlySet<string> | undefined): st
   const unmarked = problem.fields.filter((f) => !marked?.has(f.field)).map((f) => `${capital(f.field)} ${f.detail}.`);
   if (problem instanceof Merged) return [problem.message, ...unmarked].join(' ');
   if (problem.status === 412) return 'Nothing was done, because the record has changed.';
-  // With fields, the message only repeats the first of them.
-  if (problem.fields.length > 0) return unmarked.join(' ') || 'Fix the highlighted fields.';
+  // The message of an invalid request only repeats the first of its fields.
+  if (problem.fields.length > 0 && ['invalid_request', 'unknown_field'].includes(problem.code)) return unmarked.join(' ') || 'Fix the highlighted fields.';
   return problem.message.replace(/; the last action on it was .*/s, '.');
 }
 

@@ -12,10 +12,10 @@ func TestVerdictSaysWhatBecameOfAnID(t *testing.T) {
 	subscriptions := func() []client.Subscription {
 		return []client.Subscription{{Name: "shop", Kind: "owner", Exists: true, Consumers: []string{"fax"}, Health: &client.SubscriptionHealth{State: "no-process", Level: "attention"}}}
 	}
-	const handled = `{"kind": "handler", "depth": 2, "name": "billing", "state": "handled"}`
+	const handled = `{"kind": "handler", "depth": 2, "own": true, "name": "billing", "state": "handled"}`
 	for _, test := range []struct{ want, nodes, items string }{
 		{want: "O-3 was handled everywhere", nodes: handled},
-		{want: "O-3 has no handler", nodes: `{"kind": "event", "depth": 1}`},
+		{want: "O-3 has no handler", nodes: `{"kind": "event", "depth": 1, "own": true}`},
 		{want: "O-3 stopped at mail and 1 other step: no template", nodes: `{"kind": "handler", "name": "stats", "tap": true, "state": "exhausted"},
 			{"kind": "handler", "name": "print", "state": "retrying"}, {"kind": "handler", "name": "mail", "state": "exhausted", "errorCode": "x", "error": "no template\nstack"}`},
 		{want: "O-3 is retrying at the flow gift: timeout", nodes: `{"kind": "handler", "name": "flow-gift", "state": "retrying", "errorCode": "timeout"}`},
@@ -24,7 +24,7 @@ func TestVerdictSaysWhatBecameOfAnID(t *testing.T) {
 		{want: "O-3 waits for mail", nodes: `{"kind": "handler", "name": "mail", "state": "pending"}`},
 		{want: "O-3 waits for mail and 1 other step", nodes: `{"kind": "handler", "name": "mail", "state": "waiting"}, {"kind": "handler", "name": "sms", "state": "in flight"}`},
 		{want: "O-3 is running at mail", nodes: `{"kind": "handler", "name": "mail", "state": "running"}`},
-		{want: "O-3 was skipped at mail", nodes: `{"kind": "request", "traceId": "t"}, {"kind": "handler", "depth": 2, "name": "mail", "state": "skipped", "traceId": "t"}`},
+		{want: "O-3 was skipped at mail", nodes: `{"kind": "request", "traceId": "t"}, {"kind": "handler", "depth": 2, "own": true, "name": "mail", "state": "skipped", "traceId": "t"}`},
 		{want: "O-3 waits for acme, which is disabled", nodes: handled, items: `{"kind": "waiting", "details": {"waitsFor": "acme", "why": "is disabled"}}`},
 		{want: "O-3 needs attention in ship", nodes: handled, items: `{"kind": "saga", "sagaId": "s", "details": {"name": "ship", "outcome": "dead"}}`},
 		{want: "O-3 is in ship, which is undoing", nodes: handled, items: `{"kind": "saga", "sagaId": "s", "details": {"name": "ship", "outcome": "aborting"}}`},
