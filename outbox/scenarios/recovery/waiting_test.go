@@ -99,6 +99,29 @@ func TestOrderedSubscriberWaitsForRecoverAfterARestoreUnderIt(t *testing.T) {
 	}
 }
 
+func TestWaitingSubscriberIsRepairedAlthoughNATSLosesItsDurable(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		s.start(s.orderedSubscription())
+		s.handle(2)
+		backup := takeSnapshot(s.t, s.billing, restoredTables...)
+		s.handle(3)
+		backup.putBack()
+		s.write(s.shop, 3)
+		time.Sleep(3 * time.Minute)
+		s.expectHealth("waits for a repair")
+		m := s.billing.NewMesh()
+		requireNoError(s.t, m.JetStream().DeleteConsumer(s.t.Context(), m.Names.EventsStream(), m.Names.OwnerDurable("billing")))
+		time.Sleep(2 * time.Minute)
+
+		s.recover(repair.Options{})
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Errorf("got %+v, want a complete repair", got)
+		}
+		s.expectEntries(true)
+	})
+}
+
 // sqlSubscription is billing's subscription with database/sql, whose connections are those of the pool.
 func sqlSubscription(s *twoServices) mesh.Subscription {
 	db := stdlib.OpenDBFromPool(s.billing.Pool)
