@@ -105,7 +105,8 @@ func (m *lossyMesh) configured() string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	backlog := regexp.MustCompile(`(?s),\s*"(pending|waiting)": \d+|"health": \{.*?\n      \}`) // these change when a restored queue is refilled
+	// The counts change when a restored queue is refilled, and are unknown until the server has read them.
+	backlog := regexp.MustCompile(`(?s),\s*"(pending|waiting)": \d+|,\s*"(incomplete|waitingUnknown)": true|"health": \{.*?\n      \}`)
 	return string(text) + m.expect(exitOK, "", "", "rules ls -o json") + backlog.ReplaceAllString(m.expect(exitOK, "", "", "webhooks ls -o json"), "")
 }
 
