@@ -62,38 +62,39 @@ func (d Database) require(ctx context.Context, table string, rights ...string) e
 const inboxCopyBatch = 5000
 
 const selectInboxPage = `
-select event_type, key, event_id, handled_at, aggregate from {{schema}}.inbox
+select event_type, key, event_id, handled_at, aggregate, digest from {{schema}}.inbox
 where subscription = $1 and consumer = $2 and (event_type, key) > ($3, $4) and handled_at >= $5 order by event_type, key limit $6`
 
 const insertInboxPage = `
-insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at, aggregate)
-select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[], $7::bigint[]) on conflict do nothing`
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at, aggregate, digest)
+select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[], $7::bigint[], $8::bigint[]) on conflict do nothing`
 
 // copyNotes copies a consumer's inbox notes (the rows that record handled events) from one subscription to another,
 // starting at since. It returns the number of new notes.
 func (d Database) copyNotes(ctx context.Context, into Database, from, to, consumer string, since time.Time) (copied int64, err error) {
 	var eventType, key, id string // key of the last inbox row read, where the next page starts
 	var at time.Time
-	var aggregate pgtype.Int8
+	var aggregate, digest pgtype.Int8
 	for {
 		var types, keys, ids []string
 		var times []time.Time
-		var aggregates []pgtype.Int8
+		var aggregates, digests []pgtype.Int8
 		rows, err := d.db().Query(ctx, d.Schema.SQL(selectInboxPage), from, consumer, eventType, key, since, inboxCopyBatch)
 		if err == nil {
-			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at, &aggregate}, func() error {
+			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at, &aggregate, &digest}, func() error {
 				types = append(types, eventType)
 				keys = append(keys, key)
 				ids = append(ids, id)
 				times = append(times, at)
 				aggregates = append(aggregates, aggregate)
+				digests = append(digests, digest)
 				return nil
 			})
 		}
 		if err != nil {
 			return copied, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 		}
-		tag, err := into.db().Exec(ctx, into.Schema.SQL(insertInboxPage), to, consumer, types, keys, ids, times, aggregates)
+		tag, err := into.db().Exec(ctx, into.Schema.SQL(insertInboxPage), to, consumer, types, keys, ids, times, aggregates, digests)
 		if err != nil {
 			return copied, fmt.Errorf("outbox: write the inbox in %s: %w", into.name(), err)
 		}

@@ -118,6 +118,7 @@ type Executor struct {
 
 	sizeLimit          atomic.Pointer[sizeLimit]
 	sameDatabase       atomic.Bool
+	knownLogName       atomic.Pointer[string]
 	relayCheckThrottle throttle
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/lastingid"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/identity"
 )
 
 // A skipped step may have kept its effect.
@@ -44,11 +45,14 @@ func (r *run) freeForRetry(ctx context.Context, failure error) {
 func (r *run) newRef(ctx context.Context, fresh uuid.UUID) (sagaRef, error) {
 	now := time.Now()
 	cause, at := lastingid.Cause(ctx, "", now)
-	if r.request.id == "" || len(r.queue) == 0 || !lastingid.CanDerive(at, now) || r.x.relay.mayHavePurged(now.Sub(at)) {
+	if r.request.id == "" || len(r.queue) == 0 || !lastingid.CanDerive(at, now) {
 		return sagaRef{ID: fresh.String(), Epoch: 1}, nil
 	}
-	origin, _ := lineage.OriginOf(ctx, "") // two subscribers of a topic may have the same Work.ID in their databases
-	work := fmt.Sprintf("%q %q %q %q %x", origin.Subscriber, r.x.cfg.Schema, r.ownScope(), r.name(), r.request.digest)
+	log, err := r.x.logName(ctx) // each database has its own Work.IDs
+	if err != nil {
+		return sagaRef{}, err
+	}
+	work := fmt.Sprintf("%q %q %q %x", log, r.ownScope(), r.name(), r.request.digest)
 	// Logic may ask for other calls the second time, and one action must not get another's key.
 	for _, q := range r.queue {
 		if act, err := r.x.cfg.Registry.resolve(q.value, q.work.aggregate()); err == nil { // preflight reports the error
@@ -68,6 +72,23 @@ func (r *run) newRef(ctx context.Context, fresh uuid.UUID) (sagaRef, error) {
 		}
 		cause = id // each try follows from the one before it
 	}
+}
+
+// An adopted dump has its original's first source id. Any other copy of a database is told apart by its home.
+const selectLogName = `
+select coalesce(former_sources[1], source_id) || case when ` + identity.MovedSQL + ` then {{schema}}.home() else '' end from {{schema}}.meta`
+
+// logName names the executor's saga log in a way that outlasts a failover and a restore.
+func (x *Executor) logName(ctx context.Context) (string, error) {
+	if known := x.knownLogName.Load(); known != nil {
+		return *known, nil
+	}
+	var name string
+	if err := x.store.db.QueryRow(ctx, x.store.schema.SQL(selectLogName)).Scan(&name); err != nil {
+		return "", fmt.Errorf("saga: read the database's identity: %w", explainSchema(err))
+	}
+	x.knownLogName.Store(&name)
+	return name, nil
 }
 
 // isAnothers reports whether a repeat has begun the saga again, after a failover took it from this execution.

@@ -15,9 +15,11 @@ import (
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
+	"jetmesh/saga/command"
 )
 
 func sell(ctx context.Context, x *saga.Executor, fail string, modes ...string) error {
@@ -27,7 +29,7 @@ func sell(ctx context.Context, x *saga.Executor, fail string, modes ...string) e
 }
 
 func newOrigin() lineage.Origin {
-	return lineage.Origin{ID: uuid.Must(uuid.NewV7()).String(), Subscriber: "billing"}
+	return lineage.Origin{ID: uuid.Must(uuid.NewV7()).String()}
 }
 
 func handling(t *testing.T, o lineage.Origin) context.Context {
@@ -117,32 +119,74 @@ func TestOnlyAHandlerThatReturnsTheErrorFreesAFailedID(t *testing.T) {
 
 func TestOtherWorkWithTheSameIDGetsNewKeys(t *testing.T) {
 	t.Parallel()
-	first := newOrigin()
-	otherSubscriber := lineage.Origin{ID: first.ID, Subscriber: "fees"}
-	old := lineage.Origin{ID: uuid.NewString(), Time: time.Now().Add(-2 * time.Hour)}
-	w := newWorld(t)
-	x := w.executor(func(c *saga.Config) { c.Relay.Retention = time.Hour })
-	for i, c := range []struct {
-		who string
-		ctx context.Context
-	}{
-		{"a handler", handling(t, first)},
-		{"another event's handler", handling(t, newOrigin())},
-		{"another subscriber of the event", handling(t, otherSubscriber)},
-		{"an old event's handler", handling(t, old)},
-		{"its replay after the purge", handling(t, old)},
-		{"a client", t.Context()},
-		{"a client after the purge", t.Context()},
-	} {
-		w.exec(loseAll)
-		if err := sell(c.ctx, x, "", ok); err != nil || w.liveEffects() != i+1 {
-			t.Fatalf("%s: error %v and %d effects, want %d", c.who, err, w.liveEffects(), i+1)
+	w, first := newWorld(t), newOrigin()
+	x, effects := w.executor(), 0
+	expectNew := func(who string, ctx context.Context, x *saga.Executor, modes ...string) {
+		t.Helper()
+		effects += len(modes)
+		if err := sell(ctx, x, "", modes...); err != nil || w.liveEffects() != effects {
+			t.Fatalf("%s: error %v and %d effects, want %d", who, err, w.liveEffects(), effects)
 		}
 	}
+	expectNew("a handler", handling(t, first), x, ok)
+	expectNew("the handler in another database", handling(t, first), w.executorOn(pgtest.Pool(t, serviceDatabase)), ok)
+
+	purger := w.relay(func(c *saga.RelayConfig) { c.Retention = time.Hour })
+	earlier := lineage.Origin{ID: uuid.NewString(), Time: time.Now().Add(-3 * time.Hour)}
 	w.exec(loseAll)
-	before := w.liveEffects()
-	if err := sell(handling(t, first), x, "", ok, ok); err != nil || w.liveEffects() != before+2 {
-		t.Errorf("the first handler with other calls: error %v and %d new effects, want 2", err, w.liveEffects()-before)
+	expectNew("an earlier event's handler", handling(t, earlier), x, ok)
+	w.exec(`update mesh.saga set settled_at = now() - interval '2 hours'; delete from orders`)
+	if err := purger.Purge(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if query[bool](w, `select exists (select from mesh.saga_step) or exists (select from mesh.saga where request_id is not null)`) {
+		t.Error("the purge has left a step or the ID")
+	}
+	expectNew("its replay after the purge", handling(t, earlier), x, ok)
+
+	for who, ctx := range map[string]context.Context{"another event's handler": handling(t, newOrigin()), "a client": t.Context(), "a client again": t.Context()} {
+		w.exec(loseAll)
+		expectNew(who, ctx, x, ok)
+	}
+	w.exec(loseAll)
+	expectNew("the first handler with other calls", handling(t, first), x, ok, ok)
+}
+
+func TestRetriesOfBatchesAndCommandsRunAnUndoneSagaAgain(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T, *meshtest.Env, func(context.Context) error){
+		"batch": func(_ *testing.T, env *meshtest.Env, run func(context.Context) error) {
+			env.Handle(mesh.HandleBatch(mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, _ mesh.Batch[[]byte]) error { return run(ctx) }))
+			env.Relay(outbox.RelayConfig{})
+			env.Write(meshtest.Event("billing"))
+		},
+		"command": func(t *testing.T, env *meshtest.Env, run func(context.Context) error) {
+			m := env.NewMesh()
+			x := command.NewExecutor(m, command.ExecutorConfig{})
+			x.Handle(command.On("bank", "pay", func(ctx context.Context, _ command.Delivery[int]) error { return run(ctx) }))
+			env.Run("commands", x.Run)
+			pay := command.Command{Consumer: "bank", Type: "pay", AggregateType: "order", AggregateID: "1", IdempotencyKey: "pay:1", Payload: []byte("1")}
+			if _, err := (command.Commands{Mesh: m}).Enqueue(t.Context(), pay); err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			x := w.executor()
+			var runs atomic.Int32
+			start(t, meshtest.New(t), func(ctx context.Context) error {
+				if runs.Add(1) == 1 {
+					return sell(ctx, x, "save", ok)
+				}
+				return sell(ctx, x, "", ok)
+			})
+			meshtest.Await(t, "the order", func() bool { return query[bool](w, `select exists (select from orders)`) })
+			if n := w.liveEffects(); n != 1 {
+				t.Errorf("%d effects, want 1", n)
+			}
+		})
 	}
 }
 

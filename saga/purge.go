@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/lastingid"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -14,11 +15,6 @@ const (
 	purgeInterval  = 10 * time.Minute
 	purgeBatchSize = 1000
 )
-
-// mayHavePurged reports whether a saga of this age may be gone.
-func (r *Relay) mayHavePurged(age time.Duration) bool {
-	return r.cfg.Retention >= 0 && age >= r.cfg.Retention
-}
 
 // purgeLoop periodically deletes old sagas.
 func (r *Relay) purgeLoop(ctx context.Context) {
@@ -32,17 +28,24 @@ func (r *Relay) purgeLoop(ctx context.Context) {
 
 // Saga ids are UUIDv7 and begin with the time of the saga or of its event, so the primary key finds the old sagas.
 // Deleting a saga frees its Work.ID, so the IDs of services other than $3 stay. See [Executor.scopesOf] for the slash.
+//
+// While a handler may derive a saga's id again, an emptied header stays, so that a replay of its event gets new keys.
 const purgeSagas = `
 with old as (
-	select id from {{schema}}.saga
+	select id, derivable from {{schema}}.saga h, lateral (select ` + lastingid.DerivableSQL + ` as derivable) d
 	where id < (lpad(to_hex((extract(epoch from now() - $1::interval) * 1000)::bigint), 12, '0') || repeat('0', 20))::uuid
 		and outcome in ('committed', 'compensated') and settled_at < now() - $1::interval
 		and ($3::text is null or request_id is null or split_part(service, '/', 1) = $3)
-	order by id limit $2 for update skip locked
+		and (not derivable or (select true from {{schema}}.saga_step s where s.saga_id = h.id limit 1))
+	order by id limit $2 for update of h skip locked
 ), steps as (
 	delete from {{schema}}.saga_step s using old where s.saga_id = old.id
+), emptied as (
+	update {{schema}}.saga h set request_id = null, request_digest = null, result = null, cause = null from old where h.id = old.id and derivable
+), deleted as (
+	delete from {{schema}}.saga h using old where h.id = old.id and not derivable
 )
-delete from {{schema}}.saga h using old where h.id = old.id`
+select from old`
 
 // purgeBarrier returns the statement that deletes old barrier keys. It deletes both rows of a key together, because
 // with only one row left the barrier would misjudge a late call or compensation. If hasSagas is set, it keeps the keys

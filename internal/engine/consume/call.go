@@ -242,10 +242,7 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 func (d *delivery) Origin() lineage.Origin {
 	e := &d.event
 	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
-	return lineage.Origin{
-		ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), Subscriber: d.r.sub.Name, AggregateID: e.AggregateID,
-		Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored),
-	}
+	return lineage.Origin{ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
 }
 
 // Header serves [lineage.Header].

@@ -10,7 +10,7 @@ import (
 )
 
 // derivationPeriod is how long after its cause an id can be derived. A flow or saga with the default Retention
-// outlasts it. A flow that is purged earlier leaves a note.
+// outlasts it. One that is purged earlier leaves a note.
 const derivationPeriod = 7 * 24 * time.Hour
 
 // derivationMargin covers the clock of the cause's writer, and a Start that runs during the purge.
@@ -44,6 +44,10 @@ func DerivableUntil(id string) time.Time {
 	}
 	return TimeOf(id).Add(derivationPeriod)
 }
+
+// DerivableSQL is the SQL condition that [DerivableUntil] of the column id lies in the future.
+const DerivableSQL = `(substr(id::text, 15, 4) = '7fff'
+	and id >= (lpad(to_hex((extract(epoch from now() - interval '168 hours') * 1000)::bigint), 12, '0') || repeat('0', 20))::uuid)`
 
 // TimeOf returns the time in a UUID of version 7. For any other text it returns the zero time.
 func TimeOf(id string) time.Time {

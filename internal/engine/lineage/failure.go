@@ -8,10 +8,16 @@ type failureHook struct {
 	next *failureHook
 }
 
-// OnFailure has fn called with the error of the handler that got ctx, if it returns one. Outside a handler it does nothing.
+// OnFailure has fn called with the error of the handler that got ctx, if it returns one. With the context of a whole batch,
+// fn hears of each event that fails. Outside a handler it does nothing.
 func OnFailure(ctx context.Context, fn func(error)) {
 	c, inHandler := ctx.Value(causeKey{}).(*handlerContext)
 	if !inHandler {
+		if b := BatchOf(ctx); b != nil {
+			for _, event := range b.events {
+				OnFailure(event, fn)
+			}
+		}
 		return
 	}
 	hook := &failureHook{fn, c.hooks.Load()}

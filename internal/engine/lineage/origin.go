@@ -8,7 +8,6 @@ import (
 // An Origin says when the event or command of a handler happened. Both of its times may be too late, so use the earlier.
 type Origin struct {
 	ID          string // the id that all copies of a published event share
-	Subscriber  string // "" for a command
 	AggregateID string
 	Time        time.Time     // by the writer's clock
 	Age         time.Duration // how long ago the mesh stored it, by the mesh's clock

@@ -32,7 +32,8 @@ func HandlerSucceeded(rec *mesh.Record) bool {
 	return last.ErrorCode == "" && last.Generation == rec.Generation
 }
 
-// DeleteInboxNotes deletes the notes for which the trigger second_note drops an event: those of its aggregate or its cause.
+// DeleteInboxNotes deletes the notes for which the trigger second_note drops an event: those of its aggregate,
+// or of its cause and tenant.
 const DeleteInboxNotes = `
 with gone as (
 	delete from {{schema}}.inbox i
@@ -40,7 +41,7 @@ with gone as (
 		as u (subscription, consumer, event_type, key, aggregate, digest)
 	where (i.subscription, i.consumer, i.event_type, i.key) = (u.subscription, u.consumer, u.event_type, u.key)
 		and ((i.aggregate in (u.aggregate, u.aggregate >> 32 << 32) or i.aggregate >> 32 << 32 = u.aggregate) is not false
-			or (i.digest >> 26) & 67108863 = nullif((u.digest >> 26) & 67108863, 0))
+			or (i.digest >> 26) & 67108863 = nullif((u.digest >> 26) & 67108863, 0) and i.aggregate & 4294967295 = u.aggregate & 4294967295)
 	returning 1
 )
 select count(*) from gone`

@@ -126,6 +126,25 @@ func TestKeyWithTheSameCauseIsARepeatWhateverItsAggregate(t *testing.T) {
 	})
 }
 
+func TestRefillForgetsTheNoteThatARepeatWithAnotherAggregateMeets(t *testing.T) {
+	withFollowUps(t, func(f followUps) {
+		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error { return f.write(ctx, tx, mail("invoice", order)) }))
+		cause := uuid.NewString()
+		for order := range 2 {
+			f.purge()
+			exec(f.t, f.shop, `select mesh.write('billing', 'order.placed', 'order', $1::int::text, to_jsonb($1::int), idempotency_key => 'order-of-cart:1',
+				tracestate => 'jetmesh=' || $2)`, order, cause)
+			time.Sleep(10 * time.Second)
+		}
+		f.expectArrivals("invoice 0")
+		options := outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: f.billing.Pool}}
+		_, err := f.shopOperator().Refill(f.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), options)
+		requireNoError(f.t, err)
+		time.Sleep(10 * time.Second)
+		f.expectArrivals("invoice 0", "invoice 1")
+	})
+}
+
 func TestEqualEventOfAnotherTenantHidesNoVanishedEvent(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		f.start(f.onOrder(func(context.Context, pgx.Tx, string) error { return nil }))
