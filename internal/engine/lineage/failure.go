@@ -11,13 +11,14 @@ type failureHook struct {
 // OnFailure has fn called with the error of the handler that got ctx, if it returns one. With the context of a whole batch,
 // fn hears of each event that fails. Outside a handler it does nothing.
 func OnFailure(ctx context.Context, fn func(error)) {
+	if b := BatchOf(ctx); b != nil {
+		for _, event := range b.events {
+			OnFailure(event, fn)
+		}
+		return
+	}
 	c, inHandler := ctx.Value(causeKey{}).(*handlerContext)
 	if !inHandler {
-		if b := BatchOf(ctx); b != nil {
-			for _, event := range b.events {
-				OnFailure(event, fn)
-			}
-		}
 		return
 	}
 	hook := &failureHook{fn, c.hooks.Load()}
