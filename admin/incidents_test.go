@@ -404,12 +404,15 @@ func TestWebhookQueuesThatCannotBeReadAreNamed(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		m := o.NewMesh()
-		o.Run("queues", func(ctx context.Context) error { // their stream does not exist
+		if err := m.JetStream().DeleteStream(t.Context(), "MESH_HOOKS"); err != nil {
+			t.Fatal(err)
+		}
+		o.Run("queues", func(ctx context.Context) error {
 			hookqueue.NewRunner(m, 0, func(string) *hookqueue.Handler { return nil }).Run(ctx)
 			return nil
 		})
 		time.Sleep(time.Minute)
-		o.expectFirst("role webhook keeps failing", "MESH_HOOKS", "--webhook-queues")
+		o.expectFirst("role webhook keeps failing", "MESH_HOOKS", "jetmesh topology apply")
 	})
 }
 

@@ -5138,7 +5138,7 @@ components:
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
-        waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters'}
+        waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full. While no webhook process runs, the answer for one endpoint adds the events that its filters have yet to see. Of an owner, the events that it has not acked'}
         waitingUnknown: {type: boolean, description: waiting could not be read from NATS}
         warnings: {type: array, items: {type: string}, description: 'in the answer to a change: why the endpoint may not work as expected, or which reports were cleared'}
         tenant: {type: string}

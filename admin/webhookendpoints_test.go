@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -24,7 +25,7 @@ import (
 )
 
 // Endpoints are made, read, changed at the version that was seen, tried, disabled, enabled, given a new secret, sent one event again, and
-// removed with their tap; all of it is in the audit log, and nobody sees a secret.
+// removed with their queue; all of it is in the audit log, and nobody sees a secret.
 func TestWebhookEndpoints(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -128,10 +129,6 @@ func TestWebhookEndpoints(t *testing.T) {
 		t.Errorf("disabled: got %+v; want Enabled false, EnabledReason \"their wish\", EnabledChangedBy \"root\"", off)
 	}
 	tap := endpoints.SubscriptionOf(e.Id)
-	meshtest.Await(t, "its tap to end", func() bool {
-		c, err := m.JetStream().Consumer(t.Context(), "MESH_EVENTS", "tap_"+tap)
-		return err == nil && c.CachedInfo().NumWaiting == 0
-	})
 	kept := env.Write(order)[0].Row.ID
 	env.AwaitStatus(kept, outbox.StatusDispatched)
 	trim(t, m, "orders")
@@ -172,9 +169,9 @@ func TestWebhookEndpoints(t *testing.T) {
 	if r := ask("DELETE", path, ""); r.status != 200 {
 		t.Errorf("removed: got %s; want status 200", r)
 	}
-	meshtest.Await(t, "its tap to be removed", func() bool {
-		list := decode[client.SubscriptionList](t, ask("GET", base+"/subscriptions", "").body).Items
-		return !slices.ContainsFunc(list, func(sub client.Subscription) bool { return sub.Name == tap })
+	meshtest.Await(t, "its queue to be removed", func() bool {
+		queues, err := hookqueue.Of(m).List(t.Context())
+		return err == nil && len(queues) == 0
 	})
 	// What a process notes of an endpoint that is no more goes, too.
 	if _, err := s.admin.Service.EndpointStates.Disable(t.Context(), tap, endpoints.StateKey, webhook.ChangedBySelf, "it answered 410 Gone"); err != nil {

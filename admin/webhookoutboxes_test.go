@@ -13,7 +13,6 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
@@ -58,10 +57,4 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 	must(taps[1].Reconcile(ctx))
 	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
 	must(shop.Bucket.All(ctx, hookqueue.SharedGapKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
-
-	must(taps[0].InheritGap(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
-	all, err := hookqueue.Of(m).Gaps(ctx)
-	if gaps := all[endpoints.SubscriptionOf("partner")]; err != nil || len(gaps) != 2 || gaps[0].Source == gaps[1].Source {
-		t.Errorf("the queue's gaps are %+v, %v; want two gaps from different outboxes", gaps, err)
-	}
 }

@@ -3,12 +3,8 @@
 package admin_test
 
 import (
-	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
@@ -45,8 +41,11 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	if r := s.ask("POST", base+path+"/redeliver", `{"eventId":"`+ids[0]+`"}`); r.status != 503 {
 		t.Errorf("redelivery to a full queue: got %s; want status 503", r)
 	}
-	if _, err := m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueDepth: 2}); err == nil {
+	if _, err := m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 2}, nil); err == nil {
 		t.Error("the stream was shrunk below what waits")
+	}
+	if _, err := m.EndSubscription(t.Context(), e.Subscription, mesh.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
+		t.Errorf("ending a queue as a subscription: got %v; want an error that points to jetmesh webhooks", err)
 	}
 	as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
 	away.await(t, 1, ids...)
@@ -63,45 +62,4 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 		subs, err2 := m.Subscriptions(t.Context())
 		return err == nil && err2 == nil && len(queues)+len(subs) == 0
 	})
-}
-
-func TestStoredEndpointMovesToAQueueWithItsPlace(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	s := serve(t, env)
-	env.Relay(outbox.RelayConfig{})
-	c, m := newCustomer(t), s.admin.Service.Mesh
-	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1,"allTenants":true`), 201)
-	stop := runEndpoints(t, env)
-	ids := []string{writeFor(env, "acme")}
-	c.await(t, 1, ids...)
-	c.knows("another secret")
-	ids = append(ids, writeFor(env, "acme"))
-	var dead []mesh.DeadLetter
-	meshtest.Await(t, "a dead letter of the tap", func() bool {
-		dead, _, _ = m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: e.Subscription}, 10, "")
-		return len(dead) == 1
-	})
-	stop()
-	c.knows(hookSecret)
-	ids = append(ids, writeFor(env, "acme")) // waits in the durable
-
-	runQueues(t, env, m, 0)
-	pace := time.Tick(200 * time.Millisecond)
-	meshtest.Await(t, "the durable to go while events flow", func() bool {
-		<-pace
-		ids = append(ids, writeFor(env, "acme"))
-		s.admin.LookAtEndpoints(t.Context())
-		_, err := m.Subscription(t.Context(), e.Subscription)
-		return errors.Is(err, mesh.ErrNoSubscription)
-	})
-	if _, err := m.EndSubscription(t.Context(), e.Subscription, mesh.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
-		t.Errorf("ending a queue as a subscription: got %v; want an error that points to jetmesh webhooks", err)
-	}
-	as[client.Replayed](s, s.token, "POST", fmt.Sprintf("/dead-letters/%d/replay", dead[0].Seq), "", 200)
-	ids = append(ids, writeFor(env, "acme"))
-	c.await(t, 1, ids...)
-	if i := slices.IndexFunc(ids, func(id string) bool { return c.count(id) > 1 }); e.Queued || i >= 0 {
-		t.Errorf("queued from the start: %t; sent twice: event %d of %d", e.Queued, i, len(ids))
-	}
 }

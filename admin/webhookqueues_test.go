@@ -16,14 +16,14 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// runQueues makes the optional streams and runs endpoints.
+// runQueues runs endpoints. A depth of 0 is the default.
 func runQueues(t *testing.T, env *meshtest.Env, m *mesh.Mesh, depth int64) {
 	t.Helper()
-	if _, err := m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 8 << 20, QueueDepth: depth, FailureBytes: 1 << 20}); err != nil {
+	if _, err := m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: depth}, nil); err != nil {
 		t.Fatal(err)
 	}
 	runEndpoints(t, env)
-	meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := hookqueue.Of(m).Runners(t.Context()); return ever })
+	meshtest.Await(t, "a process that delivers queues", func() bool { list, _ := hookqueue.Of(m).Runners(t.Context()); return len(list) > 0 })
 }
 
 func runEndpoints(t *testing.T, env *meshtest.Env) (stop func()) {

@@ -11,8 +11,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -32,69 +30,55 @@ func awaitEndpointCause(s *server, endpoint, text string) {
 
 func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 	t.Parallel()
-	for _, queued := range []bool{false, true} {
-		env := meshtest.New(t)
-		s := serve(t, env)
-		env.Relay(outbox.RelayConfig{})
-		m, token := s.admin.Service.Mesh, tenantToken(t, s)
-		if queued {
-			runQueues(t, env, m, 0)
-		}
-		env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
-		row := env.AwaitStatus(writeFor(env, "globex"), outbox.StatusDispatched)
-		if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set created_at = now() - interval '2 h', published_at = now() - interval '2 h', settled_at = now() - interval '2 h'`); err != nil {
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	m, token := s.admin.Service.Mesh, tenantToken(t, s)
+	runEndpoints(t, env)
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+	row := env.AwaitStatus(writeFor(env, "globex"), outbox.StatusDispatched)
+	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set created_at = now() - interval '2 h', published_at = now() - interval '2 h', settled_at = now() - interval '2 h'`); err != nil {
+		t.Fatal(err)
+	}
+	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// refilled returns an endpoint after the refill of a gap. The outbox reaches back two hours.
+	refilled := func(age time.Duration) client.WebhookEndpoint {
+		e := as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201)
+		since := time.Now().Add(-age)
+		gap := hookqueue.Gap{Consumer: row.Consumer, Source: state.Source, Since: since, Until: since.Add(time.Minute)}
+		if err := hookqueue.Of(m).AddGap(t.Context(), e.Subscription, gap); err != nil {
 			t.Fatal(err)
 		}
-		state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
-		if err != nil {
-			t.Fatal(err)
-		}
-		// refilled returns an endpoint after the refill of a gap. The outbox reaches back two hours.
-		refilled := func(age time.Duration) client.WebhookEndpoint {
-			e := as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201)
-			since := time.Now().Add(-age)
-			gap := mesh.Gap{Consumers: []string{row.Consumer}, Open: []string{row.Consumer}, Count: 1, Since: since, Until: since.Add(time.Minute)}
-			if queued {
-				err = hookqueue.Of(m).AddGap(t.Context(), e.Subscription, hookqueue.Gap{Consumer: row.Consumer, Source: state.Source, Since: gap.Since, Until: gap.Until})
-			} else {
-				_, err = kv.Change(t.Context(), meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Names.TapDurable(e.Subscription), func(c *mesh.Checkpoint, _ bool) bool {
-					c.Gaps = []mesh.Gap{gap}
-					return true
-				})
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			meshtest.Await(t, "the gap to close", func() bool {
-				s.admin.LookAtEndpoints(t.Context())
-				ofQueues, err := hookqueue.Of(m).Gaps(t.Context())
-				ofTap, err2 := m.Gaps(t.Context(), e.Subscription)
-				return err == nil && err2 == nil && len(ofQueues) == 0 && (queued || !ofTap[0].RefilledAt.IsZero())
-			})
-			return as[client.WebhookEndpoint](s, token, "GET", "/webhook-endpoints/"+e.Id, "", 200)
-		}
-		if e := refilled(time.Hour); !e.LostSince.IsZero() {
-			t.Errorf("queued %t: got a loss since %s, although the outbox has older events", queued, e.LostSince)
-		}
-		e := refilled(3 * time.Hour)
-		if e.LostSince.IsZero() {
-			t.Errorf("queued %t: the tenant sees no loss", queued)
-			continue
+		meshtest.Await(t, "the gap to close", func() bool {
+			s.admin.LookAtEndpoints(t.Context())
+			ofQueues, err := hookqueue.Of(m).Gaps(t.Context())
+			return err == nil && len(ofQueues) == 0
+		})
+		return as[client.WebhookEndpoint](s, token, "GET", "/webhook-endpoints/"+e.Id, "", 200)
+	}
+	if e := refilled(time.Hour); !e.LostSince.IsZero() {
+		t.Errorf("got a loss since %s, although the outbox has older events", e.LostSince)
+	}
+	e := refilled(3 * time.Hour)
+	if e.LostSince.IsZero() {
+		t.Fatal("the tenant sees no loss")
+	}
+	awaitEndpointCause(s, e.Id, "may have lost")
+	for _, step := range []struct{ who, token, action string }{
+		{"tenant", token, "enable"}, {"tenant", token, "disable"}, {"tenant", token, "enable"}, {"operator", s.token, "disable"}, {"operator", s.token, "enable"},
+	} {
+		e = as[client.WebhookEndpoint](s, step.token, "POST", "/webhook-endpoints/"+e.Id+"/"+step.action, "", 200)
+		if e.LostSince.IsZero() || len(e.Warnings) > 0 {
+			t.Fatalf("the %s's %s has cleared the loss; warnings %q", step.who, step.action, e.Warnings)
 		}
 		awaitEndpointCause(s, e.Id, "may have lost")
-		for _, step := range []struct{ who, token, action string }{
-			{"tenant", token, "enable"}, {"tenant", token, "disable"}, {"tenant", token, "enable"}, {"operator", s.token, "disable"}, {"operator", s.token, "enable"},
-		} {
-			e = as[client.WebhookEndpoint](s, step.token, "POST", "/webhook-endpoints/"+e.Id+"/"+step.action, "", 200)
-			if e.LostSince.IsZero() || len(e.Warnings) > 0 {
-				t.Fatalf("queued %t: the %s's %s has cleared the loss; warnings %q", queued, step.who, step.action, e.Warnings)
-			}
-			awaitEndpointCause(s, e.Id, "may have lost")
-		}
-		e = as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200)
-		if !e.LostSince.IsZero() || len(e.Warnings) != 1 {
-			t.Errorf("queued %t: got a loss since %s and the warnings %q, want a warning that the loss is cleared", queued, e.LostSince, e.Warnings)
-		}
+	}
+	e = as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200)
+	if !e.LostSince.IsZero() || len(e.Warnings) != 1 {
+		t.Errorf("got a loss since %s and the warnings %q, want a warning that the loss is cleared", e.LostSince, e.Warnings)
 	}
 }
 

@@ -25,21 +25,6 @@ type hookedShop struct {
 	m *mesh.Mesh
 }
 
-func withDurablesAndQueues(t *testing.T, test func(*testing.T, hookedShop)) {
-	for name, queued := range map[string]bool{"durables": false, "queues": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newHookedShop(t)
-			if queued {
-				runQueues(t, s.env, s.m, 0)
-			} else {
-				runEndpoints(t, s.env)
-			}
-			test(t, s)
-		})
-	}
-}
-
 func newHookedShop(t *testing.T) hookedShop {
 	env := meshtest.New(t)
 	s := serve(t, env)
@@ -110,58 +95,58 @@ func (c *customer) gotOnly(t *testing.T, who string, want ...string) {
 
 func TestEndpointGetsTenantsEventsOnlyAfterAChoice(t *testing.T) {
 	t.Parallel()
-	withDurablesAndQueues(t, func(t *testing.T, s hookedShop) {
-		one, all, other := newCustomer(t), newCustomer(t), newCustomer(t)
-		const types = `,"eventTypes":["order.placed"]`
-		_, onePath := s.create(one, types)
-		_, allPath := s.create(all, types)
-		_, otherPath := s.create(other, `,"eventTypes":["order.paid"]`)
-		plain := s.write("order.placed", "")
-		s.settle()
-		if level := s.missed(onePath); level != "" {
-			t.Errorf("an event without a tenant raised %q", level)
-		}
+	s := newHookedShop(t)
+	runEndpoints(t, s.env)
+	one, all, other := newCustomer(t), newCustomer(t), newCustomer(t)
+	const types = `,"eventTypes":["order.placed"]`
+	_, onePath := s.create(one, types)
+	_, allPath := s.create(all, types)
+	_, otherPath := s.create(other, `,"eventTypes":["order.paid"]`)
+	plain := s.write("order.placed", "")
+	s.settle()
+	if level := s.missed(onePath); level != "" {
+		t.Errorf("an event without a tenant raised %q", level)
+	}
 
-		acme, bolt := s.write("order.placed", "acme"), s.write("order.placed", "bolt")
-		s.settle()
-		one.gotOnly(t, "an endpoint without a choice", plain)
-		as[client.WebhookEndpoint](s.server, s.token, "POST", onePath+"/enable", "", 200)
-		if s.missed(onePath) != "attention" || s.missed(otherPath) != "" {
-			t.Fatalf("got the levels %q and, for another type, %q; want attention and none", s.missed(onePath), s.missed(otherPath))
-		}
-		meshtest.Await(t, "the overview to ask for a choice", func() bool {
-			return slices.ContainsFunc(as[client.Overview](s.server, s.token, "GET", "/overview", "", 200).Causes, func(c client.Cause) bool {
-				return c.NeedsPerson && strings.Contains(c.Remedy, "--all-tenants")
-			})
+	acme, bolt := s.write("order.placed", "acme"), s.write("order.placed", "bolt")
+	s.settle()
+	one.gotOnly(t, "an endpoint without a choice", plain)
+	as[client.WebhookEndpoint](s.server, s.token, "POST", onePath+"/enable", "", 200)
+	if s.missed(onePath) != "attention" || s.missed(otherPath) != "" {
+		t.Fatalf("got the levels %q and, for another type, %q; want attention and none", s.missed(onePath), s.missed(otherPath))
+	}
+	meshtest.Await(t, "the overview to ask for a choice", func() bool {
+		return slices.ContainsFunc(as[client.Overview](s.server, s.token, "GET", "/overview", "", 200).Causes, func(c client.Cause) bool {
+			return c.NeedsPerson && strings.Contains(c.Remedy, "--all-tenants")
 		})
-		as[client.Problem](s.server, s.token, "POST", onePath+"/redeliver", `{"eventId":"`+bolt+`"}`, 409)
-		as[client.Problem](s.server, s.token, "POST", onePath+"/replay", `{"from":"2020-01-01","missedOnly":true}`, 409)
-		if p := as[client.BatchPreview](s.server, s.token, "POST", onePath+"/replay", `{"from":"2020-01-01","dryRun":true}`, 200); p.Total != 1 {
-			t.Errorf("a resend would send %d events, want the one without a tenant", p.Total)
-		}
-
-		for path, body := range map[string]string{onePath: one.endpoint(types + `,"tenant":"acme"`), allPath: all.endpoint(types + `,"allTenants":true`)} {
-			e := as[client.WebhookEndpoint](s.server, s.token, "PUT", path, body, 200)
-			if level := s.missed(path); level != "notice" || !strings.Contains(fmt.Sprint(e.Warnings), "--missed") {
-				t.Errorf("after the choice: level %q, warnings %q; want a notice, and the command", level, e.Warnings)
-			}
-			as[client.Job](s.server, s.token, "POST", path+"/replay", `{"missedOnly":true,"from":"`+e.Unsent.TenantsSince.Format(time.RFC3339)+`"}`, 202)
-			meshtest.Await(t, "the resend to end the report", func() bool { return s.missed(path) == "" })
-		}
-		one.gotOnly(t, "acme", plain, acme)
-		all.gotOnly(t, "the endpoint of all tenants", plain, acme, bolt)
-		if n := all.count(plain); n != 1 {
-			t.Errorf("the event that was not missed came %d times", n)
-		}
-
-		if e := as[client.WebhookEndpoint](s.server, s.token, "PUT", allPath, all.endpoint(types), 200); !e.AllTenants {
-			t.Error("an update without a choice has undone the choice")
-		}
-		for _, more := range []string{`,"allTenants":true`, `,"tenant":"bolt"`} {
-			as[client.Problem](s.server, s.token, "PUT", onePath, one.endpoint(more), 422)
-		}
-		as[client.Problem](s.server, s.token, "POST", "/webhook-endpoints", one.endpoint(`,"allTenants":true,"tenant":"acme"`), 422)
 	})
+	as[client.Problem](s.server, s.token, "POST", onePath+"/redeliver", `{"eventId":"`+bolt+`"}`, 409)
+	as[client.Problem](s.server, s.token, "POST", onePath+"/replay", `{"from":"2020-01-01","missedOnly":true}`, 409)
+	if p := as[client.BatchPreview](s.server, s.token, "POST", onePath+"/replay", `{"from":"2020-01-01","dryRun":true}`, 200); p.Total != 1 {
+		t.Errorf("a resend would send %d events, want the one without a tenant", p.Total)
+	}
+
+	for path, body := range map[string]string{onePath: one.endpoint(types + `,"tenant":"acme"`), allPath: all.endpoint(types + `,"allTenants":true`)} {
+		e := as[client.WebhookEndpoint](s.server, s.token, "PUT", path, body, 200)
+		if level := s.missed(path); level != "notice" || !strings.Contains(fmt.Sprint(e.Warnings), "--missed") {
+			t.Errorf("after the choice: level %q, warnings %q; want a notice, and the command", level, e.Warnings)
+		}
+		as[client.Job](s.server, s.token, "POST", path+"/replay", `{"missedOnly":true,"from":"`+e.Unsent.TenantsSince.Format(time.RFC3339)+`"}`, 202)
+		meshtest.Await(t, "the resend to end the report", func() bool { return s.missed(path) == "" })
+	}
+	one.gotOnly(t, "acme", plain, acme)
+	all.gotOnly(t, "the endpoint of all tenants", plain, acme, bolt)
+	if n := all.count(plain); n != 1 {
+		t.Errorf("the event that was not missed came %d times", n)
+	}
+
+	if e := as[client.WebhookEndpoint](s.server, s.token, "PUT", allPath, all.endpoint(types), 200); !e.AllTenants {
+		t.Error("an update without a choice has undone the choice")
+	}
+	for _, more := range []string{`,"allTenants":true`, `,"tenant":"bolt"`} {
+		as[client.Problem](s.server, s.token, "PUT", onePath, one.endpoint(more), 422)
+	}
+	as[client.Problem](s.server, s.token, "POST", "/webhook-endpoints", one.endpoint(`,"allTenants":true,"tenant":"acme"`), 422)
 }
 
 func TestOwnerGetsAllTenants(t *testing.T) {
@@ -179,76 +164,76 @@ func TestOwnerGetsAllTenants(t *testing.T) {
 
 func TestTenantGetsOnlyTypesThatAreNamedOrInTheCatalog(t *testing.T) {
 	t.Parallel()
-	withDurablesAndQueues(t, func(t *testing.T, s hookedShop) {
-		stored, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
-		if err != nil {
-			t.Fatal(err)
+	s := newHookedShop(t)
+	runEndpoints(t, s.env)
+	stored, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.awaitToken(stored.ID)
+	prefix, named := newCustomer(t), newCustomer(t)
+	made, prefixPath := s.create(prefix, `,"tenant":"acme","eventTypes":["order.*"]`)
+	e, namedPath := s.create(named, `,"tenant":"acme","eventTypes":["order.paid"]`)
+	if !strings.Contains(fmt.Sprint(made.Warnings), "gets no events yet") || strings.Contains(fmt.Sprint(e.Warnings), "gets no events yet") {
+		t.Errorf("got the warnings %q and %q; want one for the prefix alone", made.Warnings, e.Warnings)
+	}
+	byTenant := func(method, path, more string, status int) {
+		t.Helper()
+		body := `{"name":"acme","url":"` + e.Url + `/…"` + more + `}`
+		if method == "POST" {
+			body = strings.TrimSuffix(publicEndpoint, "}") + more + "}"
 		}
-		s.awaitToken(stored.ID)
-		prefix, named := newCustomer(t), newCustomer(t)
-		made, prefixPath := s.create(prefix, `,"tenant":"acme","eventTypes":["order.*"]`)
-		e, namedPath := s.create(named, `,"tenant":"acme","eventTypes":["order.paid"]`)
-		if !strings.Contains(fmt.Sprint(made.Warnings), "gets no events yet") || strings.Contains(fmt.Sprint(e.Warnings), "gets no events yet") {
-			t.Errorf("got the warnings %q and %q; want one for the prefix alone", made.Warnings, e.Warnings)
-		}
-		byTenant := func(method, path, more string, status int) {
-			t.Helper()
-			body := `{"name":"acme","url":"` + e.Url + `/…"` + more + `}`
-			if method == "POST" {
-				body = strings.TrimSuffix(publicEndpoint, "}") + more + "}"
+		as[map[string]any](s.server, token, method, path, strings.Replace(body, "/…/…", "/…", 1), status)
+	}
+	byTenant("POST", "/webhook-endpoints", `,"eventTypes":["order.scored"]`, 422)
+	byTenant("POST", "/webhook-endpoints", `,"allTenants":true`, 422)
+	byTenant("PUT", namedPath, `,"eventTypes":["order.paid","order.scored"]`, 422)
+	byTenant("PUT", namedPath, `,"eventTypes":["*"]`, 200)
+
+	internal := s.write("order.scored", "acme")
+	s.settle()
+	if s.missed(prefixPath) != "attention" || s.missed(namedPath) != "" {
+		t.Errorf("got the levels %q and %q; want attention only for the endpoint that can get nothing", s.missed(prefixPath), s.missed(namedPath))
+	}
+	as[client.WebhookEventType](s.server, s.token, "PUT", "/webhook-event-types/order.placed", `{"description":"An order."}`, 200)
+	placed, paid := s.write("order.placed", "acme"), s.write("order.paid", "acme")
+	s.write("order.placed", "bolt")
+	s.settle()
+
+	for _, path := range []string{prefixPath, namedPath} {
+		as[client.Problem](s.server, token, "POST", path+"/redeliver", `{"eventId":"`+internal+`"}`, 404)
+		as[client.Problem](s.server, s.token, "POST", path+"/redeliver", `{"eventId":"`+internal+`"}`, 409)
+		for _, read := range []string{path, path + "/deliveries", "/webhook-endpoints", "/webhook-event-types"} {
+			if r := s.ask("GET", base+read, "", "Authorization: Bearer "+token); r.status != 200 || strings.Contains(string(r.body), "scored") {
+				t.Errorf("the tenant reads in %s: %s", read, r)
 			}
-			as[map[string]any](s.server, token, method, path, strings.Replace(body, "/…/…", "/…", 1), status)
 		}
-		byTenant("POST", "/webhook-endpoints", `,"eventTypes":["order.scored"]`, 422)
-		byTenant("POST", "/webhook-endpoints", `,"allTenants":true`, 422)
-		byTenant("PUT", namedPath, `,"eventTypes":["order.paid","order.scored"]`, 422)
-		byTenant("PUT", namedPath, `,"eventTypes":["*"]`, 200)
+	}
+	if p := as[client.BatchPreview](s.server, token, "POST", prefixPath+"/replay", `{"from":"2020-01-01","dryRun":true}`, 200); p.Total != 1 {
+		t.Errorf("the tenant's resend would send %d events, want 1", p.Total)
+	}
+	if err := s.admin.Service.Operator.Redeliver(t.Context(), made.Subscription, internal, outbox.Action{By: "ann"}); err != nil { // it knows no filter
+		t.Fatal(err)
+	}
+	s.settle()
+	prefix.gotOnly(t, "the endpoint with a prefix", placed)
+	named.gotOnly(t, "the endpoint with a named type", placed, paid)
 
-		internal := s.write("order.scored", "acme")
-		s.settle()
-		if s.missed(prefixPath) != "attention" || s.missed(namedPath) != "" {
-			t.Errorf("got the levels %q and %q; want attention only for the endpoint that can get nothing", s.missed(prefixPath), s.missed(namedPath))
-		}
-		as[client.WebhookEventType](s.server, s.token, "PUT", "/webhook-event-types/order.placed", `{"description":"An order."}`, 200)
-		placed, paid := s.write("order.placed", "acme"), s.write("order.paid", "acme")
-		s.write("order.placed", "bolt")
-		s.settle()
+	as[client.WebhookEndpoint](s.server, s.token, "POST", prefixPath+"/enable", "", 200)
+	s.write("order.scored", "acme")
+	s.settle()
+	if level := s.missed(prefixPath); level != "" {
+		t.Errorf("an internal event raised %q", level)
+	}
 
-		for _, path := range []string{prefixPath, namedPath} {
-			as[client.Problem](s.server, token, "POST", path+"/redeliver", `{"eventId":"`+internal+`"}`, 404)
-			as[client.Problem](s.server, s.token, "POST", path+"/redeliver", `{"eventId":"`+internal+`"}`, 409)
-			for _, read := range []string{path, path + "/deliveries", "/webhook-endpoints", "/webhook-event-types"} {
-				if r := s.ask("GET", base+read, "", "Authorization: Bearer "+token); r.status != 200 || strings.Contains(string(r.body), "scored") {
-					t.Errorf("the tenant reads in %s: %s", read, r)
-				}
-			}
-		}
-		if p := as[client.BatchPreview](s.server, token, "POST", prefixPath+"/replay", `{"from":"2020-01-01","dryRun":true}`, 200); p.Total != 1 {
-			t.Errorf("the tenant's resend would send %d events, want 1", p.Total)
-		}
-		if err := s.admin.Service.Operator.Redeliver(t.Context(), made.Subscription, internal, outbox.Action{By: "ann"}); err != nil { // it knows no filter
-			t.Fatal(err)
-		}
-		s.settle()
-		prefix.gotOnly(t, "the endpoint with a prefix", placed)
-		named.gotOnly(t, "the endpoint with a named type", placed, paid)
-
-		as[client.WebhookEndpoint](s.server, s.token, "POST", prefixPath+"/enable", "", 200)
-		s.write("order.scored", "acme")
-		s.settle()
-		if level := s.missed(prefixPath); level != "" {
-			t.Errorf("an internal event raised %q", level)
-		}
-
-		// Saving another setting does not name the types that the tenant took from the catalog.
-		byTenant("PUT", namedPath, `,"eventTypes":["order.placed"]`, 200)
-		e = as[client.WebhookEndpoint](s.server, s.token, "PUT", namedPath, named.endpoint(`,"eventTypes":["order.placed"],"concurrency":2`), 200)
-		if !slices.Equal(e.NamedTypes, []string{"order.paid"}) {
-			t.Errorf("got the named types %v, want order.paid", e.NamedTypes)
-		}
-		as[client.WebhookEventType](s.server, s.token, "DELETE", "/webhook-event-types/order.placed", "", 200)
-		as[client.Problem](s.server, token, "POST", namedPath+"/redeliver", `{"eventId":"`+placed+`"}`, 404)
-	})
+	// Saving another setting does not name the types that the tenant took from the catalog.
+	byTenant("PUT", namedPath, `,"eventTypes":["order.placed"]`, 200)
+	e = as[client.WebhookEndpoint](s.server, s.token, "PUT", namedPath, named.endpoint(`,"eventTypes":["order.placed"],"concurrency":2`), 200)
+	if !slices.Equal(e.NamedTypes, []string{"order.paid"}) {
+		t.Errorf("got the named types %v, want order.paid", e.NamedTypes)
+	}
+	as[client.WebhookEventType](s.server, s.token, "DELETE", "/webhook-event-types/order.placed", "", 200)
+	as[client.Problem](s.server, token, "POST", namedPath+"/redeliver", `{"eventId":"`+placed+`"}`, 404)
 }
 
 // upgrade makes the events so far those from before tenants always travelled.

@@ -121,7 +121,6 @@ func (s *merged) add(other Subscription) error {
 	}
 	s.hasUserHandlers = s.hasUserHandlers || !other.builtIn
 	s.Title = cmp.Or(s.Title, other.Title)
-	s.Until = cmp.Or(s.Until, other.until)
 	s.Budget = cmp.Or(s.Budget, other.budget)
 	if other.MaxAttempts < 0 || other.MaxAttempts > 1000 {
 		errs = append(errs, check.Errorf("maxAttempts", "of subscriber %s must be between 1 and 1000, not %d", s.Name, other.MaxAttempts))

@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/defaults"
+	"jetmesh/internal/engine/hookupgrade"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/startup"
@@ -167,6 +168,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
 		DrainTimeout: cfg.DrainTimeout, CheckpointInterval: cfg.CheckpointInterval, MetricEventTypes: cfg.MetricEventTypes,
 	})
+	m.topology.Conversion = hookupgrade.New(b, m.ledger, m.registry, m.pool)
 	return m, nil
 }
 

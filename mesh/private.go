@@ -102,11 +102,6 @@ func (private) Within(s Subscription, b *sibling.Budget) Subscription {
 	return s
 }
 
-func (private) Until(s Subscription, t time.Time) Subscription {
-	s.until = t
-	return s
-}
-
 func (private) Around(s Subscription, wrap func(Handler) Handler) Subscription { return s.around(wrap) }
 
 func (private) OnExhausted(s Subscription, fn Handler) Subscription { return s.withOnExhausted(fn) }

@@ -25,12 +25,6 @@ func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]i
 	return m.topology.ChangeStreams(ctx, t, sizes)
 }
 
-// ApplyWebhookStreams creates or resizes the streams that a mesh needs for more than 200 webhook endpoints. They get as
-// many replicas as the events stream. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues.
-func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
-	return m.topology.ApplyWebhookStreams(ctx, sizes)
-}
-
 // VerifyTopology reports missing or differing streams, and changes nothing.
 func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 	return m.topology.VerifyTopology(ctx, t)

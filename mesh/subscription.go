@@ -82,7 +82,6 @@ type Subscription struct {
 	Payloads Payloads
 
 	tap    bool
-	until  time.Time
 	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
 	codec  *Codec          // with which the handler decodes its payload; nil for JSON
 	routes map[consume.Route]Handler

@@ -35,7 +35,6 @@ const (
 	StreamChanged = meshtype.StreamChanged
 	StreamDiffers = meshtype.StreamDiffers
 	StreamFailed  = meshtype.StreamFailed
-	StreamSkipped = meshtype.StreamSkipped
 )
 
 // Errors returned by the methods of [Mesh]. Package meshtype documents each; see [meshtype.ErrConflict].
@@ -171,9 +170,6 @@ type Replays = meshtype.Replays
 
 // Topology is the size of a mesh's streams. See [meshtype.Topology].
 type Topology = meshtype.Topology
-
-// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. See [meshtype.WebhookStreams].
-type WebhookStreams = meshtype.WebhookStreams
 
 // StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>. See
 // [meshtype.StreamState].

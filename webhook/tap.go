@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
@@ -121,10 +120,7 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 // MatchesType reports whether an event type matches one of types. A trailing * matches by prefix, as in order.*. An
 // empty list matches every type.
 func MatchesType(types []string, eventType string) bool {
-	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
-		begin, more := strings.CutSuffix(t, "*")
-		return t == eventType || more && strings.HasPrefix(eventType, begin)
-	})
+	return hookstream.MatchesType(types, eventType)
 }
 
 // deliverWhenReady delivers an event, waiting in the handler while the endpoint cannot take it. Waiting blocks no other

@@ -4662,7 +4662,7 @@ type WebhookEndpoint struct {
 	// Url its host; empty if configured
 	Url string `json:"url"`
 
-	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters
+	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full. While no webhook process runs, the answer for one endpoint adds the events that its filters have yet to see. Of an owner, the events that it has not acked
 	Waiting int `json:"waiting,omitempty,omitzero"`
 
 	// WaitingUnknown waiting could not be read from NATS

@@ -70,7 +70,7 @@ func (s Store) count(ctx context.Context, name string) (map[string]Backlog, erro
 const MaxAgeLookups = 200
 
 // Backlogs lists the queues that have waiting events, largest first. Oldest is set for the 200 largest queues, for the
-// queue with the oldest event overall, and for queues with gaps. The stream must exist.
+// queue with the oldest event overall, and for queues with gaps.
 func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 	return s.BacklogsWith(ctx, func(string) bool { return false })
 }

@@ -17,7 +17,7 @@ import (
 func TestEventsBeyondAFullQueueCountAsWaiting(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	if _, err := f.m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueDepth: 2}); err != nil {
+	if _, err := f.m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 2}, nil); err != nil {
 		t.Fatal(err)
 	}
 	w, published := hookqueue.NewWriter(f.m), time.Now().Add(-time.Hour)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 )
 
@@ -74,13 +73,8 @@ func (c *Collector) read() []Backlog {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)
 	defer cancel()
-	store := Of(c.Mesh)
-	c.backlogs = nil
-	has, err := hookstream.Usable(ctx, store.js, store.names.Queues())
-	if has {
-		c.backlogs, err = store.Backlogs(ctx)
-	}
-	if err != nil {
+	var err error
+	if c.backlogs, err = Of(c.Mesh).Backlogs(ctx); err != nil {
 		c.Mesh.Logger().Debug().Err(err).Msg("cannot read the webhook queues for metrics")
 	}
 	c.readAt = time.Now()

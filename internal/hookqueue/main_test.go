@@ -53,9 +53,6 @@ func newFixtureAt(t *testing.T, url string, replicas int) *fixture {
 	f.m = f.connect(url)
 	f.Store = hookqueue.Of(f.m)
 	err := f.m.ApplyTopology(t.Context(), mesh.Topology{Replicas: replicas, MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
-	if err == nil {
-		_, err = f.m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 64 << 20, FailureBytes: 1 << 20})
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,19 +45,19 @@ type shardHolder struct {
 	At       time.Time `json:"at"` // time of the last renewal by the server's clock, for operators
 }
 
-// Runners lists the instances that currently deliver queues. ever reports whether any process has ever done so.
-func (s Store) Runners(ctx context.Context) (instances []string, ever bool, err error) {
+// Runners lists the instances that currently deliver queues.
+func (s Store) Runners(ctx context.Context) (instances []string, err error) {
 	if _, err := s.m.Events(ctx); err != nil { // synchronizes s.m.Now with the server's clock
-		return nil, false, err
+		return nil, err
 	}
 	var holders map[string]shardHolder
-	_, ever, err = s.floors.Load(ctx, floors.QueueShards, &holders)
+	_, _, err = s.floors.Load(ctx, floors.QueueShards, &holders)
 	for _, h := range holders {
 		if s.m.Now().Sub(h.At) < 4*shardTTL {
 			instances = append(instances, h.Instance)
 		}
 	}
-	return instances, ever, err
+	return instances, err
 }
 
 type shardLease struct {

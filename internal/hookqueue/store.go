@@ -89,7 +89,7 @@ const defaultDepthLimit = 10_000
 // the queues that keep up.
 const crowdedDepthLimit = 100
 
-// Depths counts the events in the named queue, or in all queues if name is "*". The stream must exist.
+// Depths counts the events in the named queue, or in all queues if name is "*".
 func (s Store) Depths(ctx context.Context, name string) (Depths, error) {
 	info, err := s.js.CountSubjects(ctx, s.names.Queues(), s.names.QueueSubject(name))
 	if err != nil {

@@ -75,7 +75,7 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 		name := endpoints.SubscriptionOf(e.ID)
 		for _, consumer := range e.Consumers {
 			reader := name
-			if !e.QueuedAt.IsZero() {
+			if e.Queued() {
 				reader = endpoints.RouterOf(consumer)
 			}
 			all[consumer] = append(all[consumer], receiver{name: name, delivered: delivered[reader], endpoint: e})

@@ -84,6 +84,7 @@ var packages = []string{
 	"internal/engine/limiter",
 	"internal/engine/markkeeper",
 	"internal/engine/consume",
+	"internal/engine/hookupgrade",
 	"internal/engine",
 	"mesh",
 	"internal/private/meshaccess",

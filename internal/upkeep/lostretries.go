@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/private/meshaccess"
@@ -52,9 +50,7 @@ func tapHasNothingBefore(ctx context.Context, m *mesh.Mesh, r view.OverdueRetry)
 		if err != nil || depths.Waiting[r.Subscription] > 0 {
 			return time.Time{}, err
 		}
-		if _, err := registry.DurableInfo(ctx, m.Names.TapDurable(r.Subscription)); errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return m.Now(), nil // otherwise the endpoint is still moving to its queue
-		}
+		return m.Now(), nil
 	}
 	oldest, err := registry.Outstanding(ctx, r.Subscription, r.Consumer, r.EventType)
 	if err != nil || !oldest.IsZero() {

@@ -18,17 +18,10 @@ type Topology struct {
 	// AuditRetention is how long the admin API's log of actions is kept; default 365 days. When it takes more than
 	// MaxLedger, the oldest entries go earlier.
 	AuditRetention time.Duration
-}
 
-// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a
-// stream has already.
-type WebhookStreams struct {
-	QueueBytes   int64 // total size of the queued events; default 512 MiB
-	QueueDepth   int64 // queued events per endpoint; default 10,000, at least 2
-	FailureBytes int64 // size of the log of failed requests; default 128 MiB
-
-	// NoNewQueues leaves MESH_HOOKS out unless it exists, so that endpoints keep their durables.
-	NoNewQueues bool
+	WebhookQueueBytes   int64 // size of all webhook endpoints' queues together; default MaxLedger, up to 512 MiB
+	WebhookQueueDepth   int64 // events in one endpoint's queue; default 10,000, at least 2
+	WebhookFailureBytes int64 // size of the log of failed webhook requests; default MaxLedger, up to 128 MiB
 }
 
 // StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>.
@@ -47,8 +40,6 @@ const (
 	StreamDiffers = "differs" // the stream has other settings; Err lists them
 	StreamFailed  = "failed"  // the lookup, creation or change failed
 
-	// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
-	StreamSkipped = "skipped"
 )
 
 // TopologyError names a stream that exists with another configuration than the mesh

@@ -21,9 +21,6 @@ func (r *Runner) admit(ctx context.Context, e *Endpoint, d mesh.Delivery[[]byte]
 		return true, nil
 	}
 	passes := e.Passes(&d.Event)
-	if !passes && !e.Queued() {
-		return false, nil
-	}
 	// The router or an operator may know of a newer filter, choice or catalog than this process.
 	if err := r.registry.directory.sync(ctx); err != nil {
 		return false, mesh.Postpone(time.Second, sibling.Fault{Err: err})

@@ -89,16 +89,16 @@ func AttemptOf(a *webhook.Attempt) Attempt {
 type Attempts struct{ Mesh *mesh.Mesh }
 
 // Note appends an attempt to an endpoint's log. It does not wait for an ack.
-func (l Attempts) Note(endpoint string, a Attempt) { l.record(&Endpoint{ID: endpoint}, a, false) }
+func (l Attempts) Note(endpoint string, a Attempt) { l.record(&Endpoint{ID: endpoint}, a) }
 
-// record appends an attempt to the log. If logsFailures is set, it also appends a failed attempt to the failure log.
-func (l Attempts) record(e *Endpoint, a Attempt, logsFailures bool) {
+// record appends an attempt to the log, and a failed one also to the failure log.
+func (l Attempts) record(e *Endpoint, a Attempt) {
 	a.ToTenant = e.Tenant != ""
 	data, err := json.Marshal(a)
 	if err == nil {
 		err = l.Mesh.Conn().Publish(l.Mesh.Names.AttemptSubject(e.ID), data)
 	}
-	if err == nil && logsFailures && !a.Succeeded {
+	if err == nil && !a.Succeeded {
 		err = l.Mesh.Conn().Publish(hookstream.Of(l.Mesh.Names).FailureSubject(e.ID), data)
 	}
 	if err != nil {

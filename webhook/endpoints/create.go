@@ -9,7 +9,7 @@ import (
 )
 
 // Create stores a new endpoint under a generated id. The endpoint receives events that reach NATS from now on. Invalid fields
-// are reported as joined [mesh.FieldError]s. The limit is 20,000 endpoints, of which at most 200 can have a durable.
+// are reported as joined [mesh.FieldError]s. The limit is 20,000 endpoints, of which at most 200 can be owners.
 func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.CreateIf(ctx, e, by, func([]*Endpoint) error { return nil })
 }
@@ -31,7 +31,7 @@ func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow fun
 	}
 	e.ID = id.String()
 	e.Revision, err = r.set.Add(ctx, keyPrefix+e.ID, func() ([]byte, error) {
-		queued, err := r.admit(ctx, &e, allow)
+		err := r.admit(ctx, &e, allow)
 		if err == nil && e.Owner {
 			err = r.succeedOwner(ctx, &e)
 		}
@@ -43,8 +43,7 @@ func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow fun
 		e.UpdatedAt = now
 		e.UpdatedBy = by
 		e.QueuedAt = (time.Time{})
-		e.Draining = false
-		if queued {
+		if e.Queued() {
 			e.QueuedAt = now
 		}
 		return encode(e)

@@ -10,9 +10,7 @@
 // [mesh.Queue] of every matching endpoint. The queue is named hook_<id>, and the endpoint's failure records and dead
 // letters use the same name.
 //
-// Two kinds of endpoint have a durable with that name instead of a queue, and each runs on its own mesh: an owner
-// ([webhook.Owner]), and every endpoint of a mesh without the MESH_HOOKS stream ([webhook.Tap]). [Registry.Move]
-// switches such a tap to a queue.
+// An owner ([webhook.Owner]) has a durable with that name instead of a queue, and runs on a mesh of its own.
 //
 // Besides its filters, two rules keep customers apart; see [Endpoint.Allows]. An endpoint gets a tenant's events only if
 // it has that Tenant, or AllTenants. A tenant's endpoint gets only the types that an operator has named for it, or has

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// An envelope is one of the two stored forms of an endpoint, with its fields under V2. The other form is flat.
+// An envelope is the stored form of an endpoint, with its fields under V2. An old release has also stored them flat.
 type envelope struct {
 	ID        string          `json:"id"`
 	Name      string          `json:"name"`
@@ -16,16 +16,9 @@ type envelope struct {
 // endpointFields is an Endpoint without its methods, so that MarshalJSON and UnmarshalJSON do not recurse.
 type endpointFields Endpoint
 
-func (e *Endpoint) needsEnvelope() bool {
-	return e.Owner || e.Queued() || len(e.Headers()) > 0 || e.Ordered || e.Batch > 1 || e.Transform != "" || e.Settings.TLS != nil || e.Settings.OAuth != nil
-}
-
 // MarshalJSON returns the stored form, with all secrets.
 func (e Endpoint) MarshalJSON() ([]byte, error) {
-	if e.needsEnvelope() {
-		return json.Marshal(envelope{e.ID, e.Name, e.CreatedAt, (*endpointFields)(&e)})
-	}
-	return json.Marshal(endpointFields(e))
+	return json.Marshal(envelope{e.ID, e.Name, e.CreatedAt, (*endpointFields)(&e)})
 }
 
 // UnmarshalJSON reads both stored forms. An endpoint that was stored without allTenants keeps what it got: the events

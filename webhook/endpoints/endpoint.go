@@ -48,7 +48,7 @@ type Endpoint struct {
 	// Transform is a CEL expression over event and data. Its value is sent in place of the payload; null sends nothing.
 	Transform string `json:"transform,omitempty"`
 
-	// The registry sets the next seven fields.
+	// The registry sets the next six fields.
 
 	// Narrowed is true if an update gave the endpoint its Tenant. Its log may then tell of events that are not the tenant's.
 	Narrowed bool `json:"narrowed,omitempty"`
@@ -59,11 +59,8 @@ type Endpoint struct {
 	Inheriting bool `json:"inheriting,omitempty"`
 	// Inherited is true from then on.
 	Inherited bool `json:"inherited,omitempty"`
-	// QueuedAt is the time from which published events go to the endpoint's queue. It is zero if the endpoint uses a
-	// durable instead.
+	// QueuedAt is zero for an owner, and for an endpoint that an old release has stored. Use [Endpoint.QueuedSince].
 	QueuedAt time.Time `json:"queuedAt,omitzero"`
-	// Draining is true while the endpoint's old durable still delivers the events sent before QueuedAt.
-	Draining bool `json:"draining,omitempty"`
 	// DefaultScheme is true if Settings.Scheme was left unset. Secrets that begin with whsec_ then sign with both
 	// schemes, and other secrets with sha256.
 	DefaultScheme bool `json:"defaultScheme,omitempty"`

@@ -111,10 +111,8 @@ func TestEndpointsAreFollowedWhileTheRunnerRuns(t *testing.T) {
 	if _, err := f.states.Disable(t.Context(), endpoints.SubscriptionOf(first.ID), endpoints.StateKey, "ann", "at night"); err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "its tap to end", func() bool {
-		c, err := f.m.JetStream().Consumer(t.Context(), f.m.Names.EventsStream(), f.m.Names.TapDurable(endpoints.SubscriptionOf(first.ID)))
-		return err == nil && c.CachedInfo().NumWaiting == 0
-	})
+	alert := `jetmesh_webhook_endpoint_disabled{endpoint="default",subscription="` + endpoints.SubscriptionOf(first.ID) + `"}`
+	meshtest.Await(t, "the runner to know", func() bool { return promtest.Gather(t, f.metrics)[alert] == 1 })
 	kept := f.write("order.paid")
 	meshtest.Await(t, "the others to be sent it", func() bool { return orders.has(kept) && late.has(kept) })
 	if all.has(kept) {
@@ -129,9 +127,6 @@ func TestEndpointsAreFollowedWhileTheRunnerRuns(t *testing.T) {
 	if _, err := f.registry.Remove(t.Context(), third.ID, 0); err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "its tap to be free to be removed", func() bool {
-		return f.m.RemoveSubscription(t.Context(), endpoints.SubscriptionOf(third.ID), mesh.RemoveOptions{Forget: true}) == nil
-	})
 	gone := f.write("order.paid")
 	meshtest.Await(t, "the others to be sent it", func() bool { return orders.has(gone) && all.has(gone) })
 	if late.has(gone) {
@@ -142,7 +137,7 @@ func TestEndpointsAreFollowedWhileTheRunnerRuns(t *testing.T) {
 	}
 }
 
-// 410 Gone disables the endpoint for all processes, and the runner ends its tap; what came of requests is listed, newest first, without secrets.
+// 410 Gone disables the endpoint for all processes; what came of requests is listed, newest first, without secrets.
 func TestGoneEndpointIsDisabledAndItsAttemptsAreListed(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -178,7 +173,7 @@ func TestGoneEndpointIsDisabledAndItsAttemptsAreListed(t *testing.T) {
 		t.Errorf("List before the latest = %+v, %v; want only the first attempt", older, err)
 	}
 
-	// Its metric outlives the tap, and not the endpoint.
+	// Its metric outlives the process, and not the endpoint.
 	alert := `jetmesh_webhook_endpoint_disabled{endpoint="default",subscription="` + endpoints.SubscriptionOf(e.ID) + `"}`
 	await := func(want map[string]float64) {
 		t.Helper()

@@ -42,7 +42,7 @@ func (f *fixture) runFar(roundTrip time.Duration) (stop func()) {
 	return f.Run("distant runner of endpoints", r.Run)
 }
 
-// drainRate is the events per second at which an endpoint with a durable, or with a queue, sends its backlog from 30 ms away.
+// drainRate is the events per second at which an owner, or an endpoint with a queue, sends its backlog from 30 ms away.
 // The time runs from the first request to the last.
 func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) float64 {
 	const events = 900
@@ -59,20 +59,8 @@ func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) 
 		}
 		return true
 	})
-	e := endpoints.Endpoint{Name: "far", Ordered: aggregates > 0, Settings: settings(p.URL + "/far")}
-	if queued {
-		if _, err := f.m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 128 << 20, FailureBytes: 16 << 20}); err != nil {
-			t.Fatal(err)
-		}
-		stop := f.run()
-		f.awaitRunners(1)
-		stop()
-	}
-	e = f.create(e)
+	e := f.queued(p, endpoints.Endpoint{Name: "far", Ordered: aggregates > 0, Owner: !queued})
 	name := endpoints.SubscriptionOf(e.ID)
-	if err := f.registry.Place(t.Context(), &e); err != nil || e.Queued() != queued {
-		t.Fatalf("placed %+v, error %v; want Queued %v", e, err, queued)
-	}
 	if _, err := f.m.PauseSubscription(t.Context(), name, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +109,7 @@ func TestSoakQueueKeepsUpWithADurableFarFromNATS(t *testing.T) {
 	}
 }
 
-func TestSoakFortyHangingDurablesFitTheMemoryLimit(t *testing.T) {
+func TestSoakFortyHangingEndpointsFitTheMemoryLimit(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		t.Run(fmt.Sprint("ordered ", ordered), func(t *testing.T) {
 			f := newFixture(t)

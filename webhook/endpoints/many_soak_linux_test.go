@@ -32,7 +32,7 @@ var (
 // go to the 100 endpoints that fall sick, ten times their share.
 func TestSoakTenThousandEndpoints(t *testing.T) {
 	const many, sick, perSecond, perWrite = 10_000, 100, 500, 5
-	f := newQueueFixture(t)
+	f := newFixture(t)
 	var mu sync.Mutex
 	var took []time.Duration
 	var outage atomic.Pointer[chan struct{}] // closed when it ends

@@ -18,7 +18,7 @@ import (
 func TestPauseHoldsAQueuedRequestThatWaitsForTheRate(t *testing.T) {
 	t.Parallel()
 	const interval = 4 * time.Second
-	f := newQueueFixture(t)
+	f := newFixture(t)
 	var paused atomic.Bool
 	p := newPartners(t, func(http.ResponseWriter, *http.Request, string) bool {
 		if paused.Load() {
@@ -52,7 +52,7 @@ func TestPauseHoldsAQueuedRequestThatWaitsForTheRate(t *testing.T) {
 
 func TestEnableSendsTheEventThatGotRetryAfter(t *testing.T) {
 	t.Parallel()
-	for name, queued := range map[string]bool{"durable": false, "queue": true} {
+	for name, owner := range map[string]bool{"owner": true, "queue": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var asked atomic.Bool
@@ -60,18 +60,9 @@ func TestEnableSendsTheEventThatGotRetryAfter(t *testing.T) {
 				w.Header().Set("Retry-After", "3000")
 				return asked.Swap(true)
 			})
-			var f *fixture
-			e := endpoints.Endpoint{Name: "busy", Ordered: true, Settings: settings(p.URL + "/busy")}
-			if queued {
-				f = newQueueFixture(t)
-				f.run()
-				f.awaitRunners(1)
-				e = f.queued(p, e)
-			} else {
-				f = newFixture(t)
-				f.run()
-				e = f.create(e)
-			}
+			f := newFixture(t)
+			f.run()
+			e := f.queued(p, endpoints.Endpoint{Name: "busy", Ordered: true, Owner: owner})
 			f.Write(numbered(1, "a", nil), numbered(2, "a", nil))
 			name := endpoints.SubscriptionOf(e.ID)
 			meshtest.Await(t, "the pause", func() bool {

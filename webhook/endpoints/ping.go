@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -24,13 +23,12 @@ func Ping(ctx context.Context, m *mesh.Mesh, e Endpoint, client webhook.ClientCo
 		return Attempt{}, fmt.Errorf("webhook: encode a test: %w", err)
 	}
 	event := mesh.Event{Type: PingType, AggregateType: "webhook-endpoint", AggregateID: e.ID, Payload: payload}
-	logsFailures, _ := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Failures()) // on error, ping without logging a failure
 	a, err := webhook.Send(ctx, withHostRestrictions(e.Settings, client), client, event)
 	if err != nil {
 		return Attempt{}, err
 	}
 	kept := AttemptOf(a)
-	Attempts{m}.record(&e, kept, logsFailures)
+	Attempts{m}.record(&e, kept)
 	return kept, nil
 }
 

@@ -17,96 +17,50 @@ import (
 // idempotent, and needs the admin role.
 func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 	m, name := r.documents.Mesh, SubscriptionOf(e.ID)
-	var subs []mesh.Subscription
-	for _, consumer := range e.Consumers {
-		if e.Queued() {
-			subs = append(subs, router(consumer, e.routerStart(), noopHandler))
-		}
-		if !e.HasDurable() {
-			continue
-		}
-		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), noopHandler)
+	if e.Owner {
+		s := mesh.Handle(mesh.RawRoute(e.Consumers[0], mesh.AnyType), noopHandler)
 		s.Name, s.Ordered = name, e.Ordered
-		if !e.Owner {
-			s.Start.Since = e.CreatedAt
-			s = mesh.Tap(name, s)
-		}
-		subs = append(subs, s)
+		return m.Place(ctx, s)
 	}
-	if err := m.Place(ctx, subs...); err != nil || !e.Queued() {
+	var routers []mesh.Subscription
+	for _, consumer := range e.Consumers {
+		routers = append(routers, router(consumer, e.routerStart(), noopHandler))
+	}
+	if err := m.Place(ctx, routers...); err != nil {
 		return err
 	}
 	return hookqueue.Of(m).Register(ctx, name, e.Consumers)
 }
 
-// Queued reports whether new events reach the endpoint through a queue.
-func (e *Endpoint) Queued() bool { return !e.QueuedAt.IsZero() }
+// Queued reports whether events reach the endpoint through a queue. An owner has a durable instead.
+func (e *Endpoint) Queued() bool { return !e.Owner }
 
-// HasDurable reports whether the endpoint needs a durable of its own.
-func (e *Endpoint) HasDurable() bool { return !e.Queued() || e.Draining }
+// QueuedSince returns the time from which the router copies events to the endpoint's queue. That is its creation, or the
+// upgrade that gave it a queue.
+func (e *Endpoint) QueuedSince() time.Time { return cmp.Or(e.QueuedAt, e.CreatedAt) }
 
-// routerStart returns the start time of a router that is created for this endpoint. It is early enough to cover other
-// endpoints that are created concurrently.
-func (e *Endpoint) routerStart() time.Time { return e.QueuedAt.Add(-2 * moveDelay) }
+// routerStart returns the start time of a router that is created for this endpoint.
+func (e *Endpoint) routerStart() time.Time { return e.QueuedSince().Add(-hookstream.RouterLead) }
 
-const maxEndpoints, maxDurables = 20_000, 200
+// Each owner runs on a mesh of its own, which costs far more than a queue.
+const maxEndpoints, maxOwners = 20_000, 200
 
-// admit checks the limits on endpoints, and reports whether a new endpoint gets a queue rather than a durable. Below
-// maxDurables, it gets a queue only if some process has announced that it delivers queues.
-func (r Registry) admit(ctx context.Context, e *Endpoint, allow func([]*Endpoint) error) (queued bool, err error) {
-	m := r.documents.Mesh
+// admit checks the limits on endpoints.
+func (r Registry) admit(ctx context.Context, e *Endpoint, allow func([]*Endpoint) error) error {
 	if err := r.directory.sync(ctx); err != nil {
-		return false, err
+		return err
 	}
 	all, _ := r.directory.all()
 	if err := allow(all); err != nil {
-		return false, err
+		return err
 	}
 	if len(all) >= maxEndpoints {
-		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, maxEndpoints)}
+		return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, maxEndpoints)}
 	}
-	full := len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= maxDurables
-	_, served, err := hookqueue.Of(m).Runners(ctx)
-	if err == nil && !e.Owner && (served || full) {
-		queued, err = hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues())
+	if e.Owner && len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= maxOwners {
+		return &mesh.FieldError{Field: "owner", Reason: fmt.Sprintf("would exceed the limit of %d owners: remove one", maxOwners)}
 	}
-	if err == nil && full && !queued {
-		err = &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would exceed the limit of %d endpoints with a durable of their own: "+
-			"remove one, or run `jetmesh topology apply --webhook-queues`, after which only owners need a durable", maxDurables)}
-	}
-	return queued, err
-}
-
-// moveDelay is how long after Move the queue takes over. It exceeds the timeout of a bucket write, so that every router
-// learns of the move before it takes effect.
-const moveDelay = 5 * time.Second
-
-// Move switches an endpoint from a tap to a queue, which takes over after a few seconds. The tap keeps delivering the
-// earlier events until [Registry.EndMove]. The error is [mesh.ErrConflict] if the endpoint has changed since it was
-// read.
-func (r Registry) Move(ctx context.Context, e Endpoint) error {
-	if e.Owner || e.Queued() {
-		return nil
-	}
-	if _, err := r.documents.Mesh.Events(ctx); err != nil { // synchronises Mesh.Now with the server
-		return err
-	}
-	e.QueuedAt = r.documents.Mesh.Now().Add(moveDelay).UTC()
-	e.Draining = true
-	if _, err := r.store(ctx, e, e.Revision); err != nil {
-		return err
-	}
-	return r.Place(ctx, &e)
-}
-
-// EndMove stops the tap of an endpoint that was moved, once it has nothing left to deliver.
-func (r Registry) EndMove(ctx context.Context, e Endpoint, tap *mesh.Durable) error {
-	drained, err := hookqueue.Of(r.documents.Mesh).Drained(ctx, tap, e.QueuedAt)
-	if drained {
-		e.Draining = false
-		_, err = r.store(ctx, e, e.Revision)
-	}
-	return err
+	return nil
 }
 
 func noopHandler(context.Context, mesh.Delivery[[]byte]) error { return nil }

@@ -22,7 +22,7 @@ import (
 
 func TestQueueKeepsEventsOrderAndAttemptsOverAKill(t *testing.T) {
 	t.Parallel()
-	f := newQueueFixture(t)
+	f := newFixture(t)
 	var tries atomic.Int32
 	p := newPartners(t, func(_ http.ResponseWriter, r *http.Request, body string) bool {
 		if body != "1" {
@@ -55,7 +55,7 @@ func TestQueueKeepsEventsOrderAndAttemptsOverAKill(t *testing.T) {
 
 func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 	t.Parallel()
-	f := newQueueFixture(t)
+	f := newFixture(t)
 	var well atomic.Bool
 	p := newPartners(t, func(w http.ResponseWriter, r *http.Request, _ string) bool {
 		if r.URL.Path == "/busy" {
@@ -103,7 +103,7 @@ func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 
 func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 	t.Parallel()
-	f := newQueueFixture(t)
+	f := newFixture(t)
 	enqueue := func(queue string, size int) {
 		e := meshtest.Event("webhook")
 		e.ID = uuid.NewString()

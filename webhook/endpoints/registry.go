@@ -92,13 +92,12 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 			return err
 		}
 		e.QueuedAt = old.QueuedAt
-		e.Draining = old.Draining
 		e.DefaultScheme = old.DefaultScheme && (e.Settings.Scheme == "" || e.Settings.Scheme == old.Settings.Scheme)
 		if err := e.complete(); err != nil {
 			return err
 		}
 		if !slices.Equal(e.Consumers, old.Consumers) {
-			return &mesh.FieldError{Field: "consumers", Reason: "cannot be changed, since the endpoint has one stream position for all its consumers: make another endpoint"}
+			return &mesh.FieldError{Field: "consumers", Reason: "cannot be changed: make another endpoint"}
 		}
 		if err := r.nameTypes(ctx, &e, old); err != nil {
 			return err
@@ -142,8 +141,8 @@ func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Durat
 	})
 }
 
-// Remove deletes an endpoint if it is still at revision, where 0 means any, and returns it. The caller must remove the
-// endpoint's tap once no process runs it.
+// Remove deletes an endpoint if it is still at revision, where 0 means any, and returns it. An admin server then removes
+// the endpoint's queue or durable.
 func (r Registry) Remove(ctx context.Context, id string, revision uint64) (Endpoint, error) {
 	old, err := r.getAtRevision(ctx, id, revision)
 	if err != nil {

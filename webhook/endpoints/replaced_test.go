@@ -36,9 +36,6 @@ func TestNoEndpointIsForgottenWhileAServerIsReplaced(t *testing.T) {
 	f := &fixture{Env: meshtest.OnCluster(t, pgtest.Pool(t, meshtest.Migrate), connect(cluster.URL())), t: t}
 	f.m = f.NewMesh()
 	f.registry = endpoints.NewRegistry(f.m)
-	if _, err := f.m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 128 << 20, FailureBytes: 16 << 20}); err != nil {
-		t.Fatal(err)
-	}
 	replaced := cluster.StreamLeader(kv.Stream(f.m.Names.WebhooksBucket()))
 	f.Relay(outbox.RelayConfig{})
 	nc := connect(replaced.URL())

@@ -2,8 +2,6 @@ package endpoints
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,13 +16,7 @@ import (
 )
 
 // RouterOf returns the name of the router, the tap that copies a consumer's events to the endpoints' queues.
-func RouterOf(consumer string) string {
-	name := hookstream.RouterPrefix + consumer
-	if len(name) > 64 {
-		name = fmt.Sprintf("%.47s-%.8x", name, sha256.Sum256([]byte(consumer)))
-	}
-	return name
-}
+func RouterOf(consumer string) string { return hookstream.RouterOf(consumer) }
 
 // IsRouter reports whether a subscription is a router; see [RouterOf].
 func IsRouter(s *mesh.SubscriptionState) bool {
@@ -39,7 +31,7 @@ func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscript
 	s.Start.Since = since
 	s.Ordered = true
 	s.Concurrency = 64
-	s.AckWait = 10 * time.Second
+	s.AckWait = hookstream.RouterAckWait
 	return meshaccess.Private.BuiltIn(s)
 }
 
@@ -58,7 +50,7 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)
 	for _, e := range r.registry.directory.matching(&d.Event) {
-		if refilled && since.After(e.CreatedAt.Add(-clockskew.Servers)) || !since.Before(e.QueuedAt) {
+		if refilled && since.After(e.CreatedAt.Add(-clockskew.Servers)) || !since.Before(e.QueuedSince()) {
 			copying.Go(func() error {
 				if !e.queues(&d.Event) {
 					return r.noteUnsent(ctx, e, d)

@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,7 +17,6 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
@@ -43,10 +43,10 @@ type Runner struct {
 	client     *webhook.Client // the HTTP client that all queues share
 	queues     *hookqueue.Runner
 	writer     *hookqueue.Writer
-	budget     *sibling.Budget // limits the memory of all endpoints with a durable together
+	budget     *sibling.Budget // limits the memory of all owners together
 	logLimiter rate.Sometimes  // rate-limits errors that would be logged for every event
 
-	hasQueues, logsFailures atomic.Bool // whether the optional queue and failure streams are usable
+	converted bool // no endpoint awaits the upgrade; only Run uses it
 
 	mu      sync.Mutex
 	running map[string]*mesh.Mesh    // the running meshes, by subscription name
@@ -60,7 +60,7 @@ const (
 	changeDebounce  = 20 * time.Millisecond // batches changes, because each refresh visits all endpoints
 )
 
-// durableMemory limits the bytes of messages buffered by all endpoints with a durable. Garbage collection roughly
+// durableMemory limits the bytes of messages buffered by all owners. Garbage collection roughly
 // doubles the actual use.
 const durableMemory = 64 << 20
 
@@ -99,7 +99,7 @@ func (r *Runner) Meshes() []*mesh.Mesh {
 	return append([]*mesh.Mesh{r.m}, slices.Collect(maps.Values(r.running))...)
 }
 
-// A subscriptionPlan describes a subscription that should run: an endpoint with a durable, or a router.
+// A subscriptionPlan describes a subscription that should run: an owner, or a router.
 type subscriptionPlan struct {
 	revision planRevision // the subscription restarts when this revision changes
 	make     func() ([]mesh.Subscription, error)
@@ -166,9 +166,7 @@ func (r *Runner) Run(ctx context.Context) error {
 			logging.Retry(r.log, err).Msg("cannot read webhook endpoints; known endpoints keep running")
 			next = restartDelay
 		} else if statesRead.Load() {
-			if r.hasQueues.Load() {
-				startQueues()
-			}
+			startQueues()
 			r.exportStates(exported)
 			r.reconcile(ctx, &all, active, r.plans(), notify)
 		}
@@ -189,20 +187,20 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// refresh syncs the endpoints, and checks whether the optional streams have been created.
+// refresh syncs the endpoints. It fails before the upgrade, when a queue would get new events ahead of its backlog.
 func (r *Runner) refresh(ctx context.Context) error {
 	if _, err := r.m.Events(ctx); err != nil { // synchronises Mesh.Now with the server
 		return err
 	}
-	for stream, found := range map[string]*atomic.Bool{hookstream.Of(r.m.Names).Queues(): &r.hasQueues, hookstream.Of(r.m.Names).Failures(): &r.logsFailures} {
-		if found.Load() {
-			continue
-		}
-		has, err := hookstream.Usable(ctx, r.m.JetStream(), stream)
+	if !r.converted {
+		left, err := meshaccess.Engine(r.m).Topology.UnconvertedEndpoints(ctx)
 		if err != nil {
 			return err
 		}
-		found.Store(has)
+		if left > 0 {
+			return errors.New("webhook: an old release has stored endpoints without a queue: run `jetmesh setup`")
+		}
+		r.converted = true
 	}
 	return r.registry.directory.sync(ctx)
 }
@@ -239,7 +237,7 @@ func (r *Runner) plans() map[string]subscriptionPlan {
 	}
 	plans, routed := map[string]subscriptionPlan{}, map[string]time.Time{}
 	for _, e := range list {
-		if st := r.stateOf(e.ID); e.HasDurable() && !st.Disabled && !e.Inheriting {
+		if st := r.stateOf(e.ID); e.Owner && !st.Disabled {
 			revision := planRevision{e.Revision, st.ChangedAt.UnixMicro()}
 			plans[SubscriptionOf(e.ID)] = subscriptionPlan{revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
 		}
@@ -248,12 +246,6 @@ func (r *Runner) plans() map[string]subscriptionPlan {
 				routed[consumer] = e.routerStart()
 			}
 		}
-	}
-	if len(routed) > 0 && !r.hasQueues.Load() {
-		r.logLimiter.Do(func() {
-			r.log.Error().Str("stream", hookstream.Of(r.m.Names).Queues()).Msg("webhook endpoints need a stream that is missing or denied, their events wait")
-		})
-		return plans
 	}
 	for consumer, since := range routed {
 		plans[RouterOf(consumer)] = subscriptionPlan{make: func() ([]mesh.Subscription, error) { return []mesh.Subscription{router(consumer, since, r.route)}, nil }}
@@ -267,20 +259,13 @@ func (r *Runner) stateOf(id string) webhook.State {
 	return r.states[id]
 }
 
-// subscriptionsOf builds the subscriptions of an endpoint that has a durable.
+// subscriptionsOf builds the subscriptions of an owner.
 func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	cfg, err := r.configOf(e)
 	if err != nil {
 		return nil, err
 	}
-	var subs []mesh.Subscription
-	if e.Owner {
-		subs = webhook.Owner(cfg)
-	} else {
-		cfg.Start.Since = e.CreatedAt
-		subs = webhook.Tap(cfg)
-		subs[0] = meshaccess.Private.Until(subs[0], e.QueuedAt)
-	}
+	subs := webhook.Owner(cfg)
 	subs[0] = meshaccess.Private.Within(subs[0], r.budget)
 	return subs, nil
 }

@@ -36,16 +36,11 @@ func (q *Query) matchesEvent(a *Attempt) bool {
 		slices.ContainsFunc(a.EventIDs(), func(id string) bool { return id == q.EventID || slices.Contains(q.CopyIDs, id) })
 }
 
-// open returns an endpoint's part of the failure log, if failures is set and that stream exists. Otherwise it returns
+// open returns an endpoint's part of the failure log, if failures is set. Otherwise it returns
 // its part of the log of all attempts.
 func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log streamread.Source, err error) {
 	n := l.Mesh.Names
 	log = streamread.Source{JS: l.Mesh.JetStream(), Stream: n.AttemptsStream(), Subject: n.AttemptSubject(endpoint)}
-	if failures {
-		if failures, err = hookstream.Usable(ctx, l.Mesh.JetStream(), hookstream.Of(n).Failures()); err != nil {
-			return log, err
-		}
-	}
 	if failures {
 		log.Stream = hookstream.Of(n).Failures()
 		log.Subject = hookstream.Of(n).FailureSubject(endpoint)

@@ -15,13 +15,13 @@ type sender struct {
 	endpoint *Endpoint
 }
 
-// configOf returns an endpoint's delivery settings, which are the same for a queue and for a durable.
+// configOf returns an endpoint's delivery settings, which are the same for a queue and for an owner.
 func (r *Runner) configOf(e *Endpoint) (webhook.TapConfig, error) {
 	transform, err := compile(e.Transform)
 	cfg := webhook.TapConfig{
 		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Endpoint: withHostRestrictions(e.Settings, r.cfg.Client), MaxAttempts: e.MaxRetries,
 		Ordered: e.Ordered, Batch: e.Batch, Transform: transform, Client: r.cfg.Client, Mesh: r.m, Metrics: r.cfg.Metrics, Logger: r.log,
-		Observe: func(a *webhook.Attempt) { Attempts{r.m}.record(e, AttemptOf(a), r.logsFailures.Load()) },
+		Observe: func(a *webhook.Attempt) { Attempts{r.m}.record(e, AttemptOf(a)) },
 	}
 	if !e.Owner {
 		cfg.Admit = func(ctx context.Context, d mesh.Delivery[[]byte]) (bool, error) { return r.admit(ctx, e, d) }
@@ -35,7 +35,7 @@ func (r *Runner) handlerOf(queue string) *hookqueue.Handler {
 	e := r.registry.directory.get(id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e == nil || r.states[id].Disabled || e.Inheriting || e.Ordered && e.Draining { // an ordered endpoint's queue waits until its old durable has delivered the older events
+	if e == nil || r.states[id].Disabled || e.Inheriting {
 		return nil
 	}
 	if r.senders[id].endpoint != e {

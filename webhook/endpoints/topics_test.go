@@ -39,43 +39,28 @@ func (f *fixture) expectTopics(want ...string) {
 
 func TestEndpointsShareOneCopyOfAPublishedEvent(t *testing.T) {
 	t.Parallel()
-	for kind, queued := range map[string]bool{"taps": false, "queues": true} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			var f *fixture
-			if queued {
-				f = newQueueFixture(t)
-				f.run()
-				f.awaitRunners(1)
-			} else {
-				f = newFixture(t)
-				f.run()
-			}
-			all, acme := newReceiver(t), newReceiver(t)
-			ofTenant := topicEndpoint("acme", acme.URL, "order.placed")
-			ofTenant.AllTenants = false
-			ofTenant.Tenant = "acme"
-			ofTenant.Ordered = true
-			for _, e := range []endpoints.Endpoint{topicEndpoint("all", all.URL, "order.placed", "order.paid"), ofTenant} {
-				e = f.create(e)
-				if e.Queued() != queued {
-					t.Fatalf("queued: %t, want %t", e.Queued(), queued)
-				}
-				if err := f.registry.Place(t.Context(), &e); err != nil {
-					t.Fatal(err)
-				}
-			}
-			f.publish("order.internal", "acme")
-			others, paid, placed := f.publish("order.placed", "other"), f.publish("order.paid", "acme"), f.publish("order.placed", "acme")
-			meshtest.Await(t, "the published events", func() bool { return all.has(others) && all.has(paid) && all.has(placed) && acme.has(placed) })
-			if acme.has(others) || acme.has(paid) {
-				t.Error("acme got another tenant's event or another endpoint's type, want only its own")
-			}
-			var rows int
-			if err := f.Pool.QueryRow(t.Context(), `select count(*) from mesh.outbox`).Scan(&rows); err != nil || rows != 3 {
-				t.Errorf("got %d outbox rows, error %v; want one for each of the 3 events that endpoints take", rows, err)
-			}
-		})
+	f := newFixture(t)
+	f.run()
+	all, acme := newReceiver(t), newReceiver(t)
+	ofTenant := topicEndpoint("acme", acme.URL, "order.placed")
+	ofTenant.AllTenants = false
+	ofTenant.Tenant = "acme"
+	ofTenant.Ordered = true
+	for _, e := range []endpoints.Endpoint{topicEndpoint("all", all.URL, "order.placed", "order.paid"), ofTenant} {
+		e = f.create(e)
+		if err := f.registry.Place(t.Context(), &e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.publish("order.internal", "acme")
+	others, paid, placed := f.publish("order.placed", "other"), f.publish("order.paid", "acme"), f.publish("order.placed", "acme")
+	meshtest.Await(t, "the published events", func() bool { return all.has(others) && all.has(paid) && all.has(placed) && acme.has(placed) })
+	if acme.has(others) || acme.has(paid) {
+		t.Error("acme got another tenant's event or another endpoint's type, want only its own")
+	}
+	var rows int
+	if err := f.Pool.QueryRow(t.Context(), `select count(*) from mesh.outbox`).Scan(&rows); err != nil || rows != 3 {
+		t.Errorf("got %d outbox rows, error %v; want one for each of the 3 events that endpoints take", rows, err)
 	}
 }
 

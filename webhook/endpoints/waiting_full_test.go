@@ -26,20 +26,18 @@ type backlog struct {
 }
 
 func eachBacklog(t *testing.T, test func(*testing.T, backlog)) {
-	for name, e := range map[string]endpoints.Endpoint{"durable": {}, "ordered durable": {Ordered: true}, "durable with batches": {Batch: 2}, "queue": {}} {
+	for name, e := range map[string]endpoints.Endpoint{"owner": {Owner: true}, "ordered owner": {Owner: true, Ordered: true}, "queue with batches": {Batch: 2}, "queue": {}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := backlog{newQueueFixture(t), newPartners(t, nil), e}
+			b := backlog{newFixture(t), newPartners(t, nil), e}
 			b.run()
 			b.awaitRunners(1)
 			b.e.Name = "partner"
 			b.e.Settings = settings(b.p.URL + "/old")
 			b.e.Settings.Rate = 1 / rateInterval.Seconds()
 			b.e = b.create(b.e)
-			if name == "queue" {
-				if err := b.registry.Place(t.Context(), &b.e); err != nil {
-					t.Fatal(err)
-				}
+			if err := b.registry.Place(t.Context(), &b.e); err != nil {
+				t.Fatal(err)
 			}
 			b.Write(numbered(1, "a", nil))
 			b.p.await(t, "old", 1)

@@ -214,10 +214,10 @@ func (x *erasure) places() (byAggregate, byID []place) {
 	n := x.Mesh.Names
 	byAggregate = []place{
 		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
-		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.ifStreamExists(hookstream.Of(n).Queues(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.messages(hookstream.Of(n).Queues())}, {"dead letters", x.messages(n.DeadStream())},
 	}
 	byID = []place{
-		{"webhook log", x.logEntries(n.AttemptsStream())}, {"webhook failure log", x.ifStreamExists(hookstream.Of(n).Failures(), x.logEntries)},
+		{"webhook log", x.logEntries(n.AttemptsStream())}, {"webhook failure log", x.logEntries(hookstream.Of(n).Failures())},
 		{"notifications", x.sentNotifications}, {"stored API answers", x.storedResponses}, {"waiting notifications and alerts", x.pendingNotifications},
 	}
 	return byAggregate, byID

@@ -39,15 +39,6 @@ func (x *erasure) scan(ctx context.Context, source streamread.Source, match func
 	return steps, err
 }
 
-func (x *erasure) ifStreamExists(stream string, find func(string) finder) finder {
-	return func(ctx context.Context) ([]func() error, error) {
-		if has, err := hookstream.Usable(ctx, x.Mesh.JetStream(), stream); !has {
-			return nil, err
-		}
-		return find(stream)(ctx)
-	}
-}
-
 // deleteStep returns a step that overwrites a message on the server's disk. A message that is already gone counts as
 // deleted.
 func deleteStep(ctx context.Context, s jetstream.Stream, seq uint64) func() error {

@@ -35,27 +35,26 @@ func (x *erasure) findAwaiting(e *mesh.Event, msg *streamread.Message) {
 		replayed := msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
 		tapped := d.Kind == mesh.KindTap && msg.Subject == x.Mesh.Names.EventSubject(e.Consumer, e.Type)
 		behind := d.Lag() > 0 && d.AckFloor < msg.Seq
-		if (replayed || tapped) && behind && slices.Contains(d.Consumers, e.Consumer) && x.canGet(d.Subscription, e) {
-			x.addUnfinished(e.ID, x.describe(d.Subscription))
+		if (replayed || tapped) && behind && slices.Contains(d.Consumers, e.Consumer) {
+			for _, receiver := range x.receivers(d.Subscription, e) {
+				x.addUnfinished(e.ID, x.describe(receiver))
+			}
 		}
 	}
 }
 
-// canGet reports whether an event passes a subscription's filters. The durable of an endpoint, or of a router, has all
-// events of its consumers, also those of other tenants.
-func (x *erasure) canGet(subscription string, e *mesh.Event) bool {
-	if endpoint := x.endpoints[subscription]; endpoint != nil {
-		return endpoint.Wants(e)
-	}
+// receivers returns who gets an event through a durable: its subscription, or for a router the endpoints that want it.
+func (x *erasure) receivers(subscription string, e *mesh.Event) (names []string) {
 	if subscription != endpoints.RouterOf(e.Consumer) {
-		return true
+		return []string{subscription}
 	}
-	for _, endpoint := range x.endpoints {
+	for name, endpoint := range x.endpoints {
 		if endpoint.Queued() && endpoint.Wants(e) {
-			return true
+			names = append(names, name)
 		}
 	}
-	return false
+	slices.Sort(names)
+	return names
 }
 
 // describe names a subscription for an operator.

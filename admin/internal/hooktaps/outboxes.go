@@ -105,7 +105,7 @@ func (t *Reconciler) refillSharedGaps(ctx context.Context, hasQueue func(string)
 			continue
 		}
 		var failed error
-		if hasQueue(h.Subscription) { // the endpoint has moved from its tap to a queue
+		if hasQueue(h.Subscription) { // stored before the upgrade gave the endpoint a queue
 			failed = hookqueue.Of(t.deps.Mesh).AddGap(ctx, h.Subscription, h.Gap)
 		} else {
 			failed = t.refillTap(ctx, h.Subscription, h.Gap)

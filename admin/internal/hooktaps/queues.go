@@ -7,73 +7,10 @@ import (
 	"time"
 
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
-
-// movable returns a function that reports whether an endpoint's tap may become a queue now. That requires a running
-// process that delivers queues, and a tap that is not paused.
-func (t *Reconciler) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
-	never := func(*mesh.SubscriptionState) bool { return false }
-	if !slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return !e.Queued() && !e.Owner }) {
-		return never, nil
-	}
-	m := t.deps.Mesh
-	able, _, err := hookqueue.Of(m).Runners(ctx)
-	if err != nil || len(able) == 0 {
-		return never, err
-	}
-	if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); !has {
-		return never, err
-	}
-	return func(tap *mesh.SubscriptionState) bool { return tap.Kind == mesh.KindTap && !tap.Durable.Paused }, nil
-}
-
-// finishMove performs the next step of an endpoint's move from its tap to its queue. Periods of events that the tap
-// missed pass to the queue.
-func (t *Reconciler) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
-	if tap == nil || tap.Name == "" {
-		return nil
-	}
-	if tap.Floor != nil {
-		for _, gap := range tap.Floor.Gaps {
-			if err := t.InheritGap(ctx, e, gap); err != nil {
-				return err
-			}
-		}
-	}
-	if e.Draining {
-		return t.deps.Endpoints.EndMove(ctx, *e, tap.Durable)
-	}
-	if err := hookqueue.Of(t.deps.Mesh).RetireTap(ctx, tap.Name); err != nil {
-		return err
-	}
-	t.log.Info().Str("endpoint", e.ID).Msg("a webhook endpoint has moved from its durable to a queue")
-	return nil
-}
-
-// InheritGap moves the record of a period of missed events from an endpoint's tap to its queue.
-func (t *Reconciler) InheritGap(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
-	name := endpoints.SubscriptionOf(e.ID)
-	for _, consumer := range gap.Open {
-		var err error
-		if gap.Since.Before(e.QueuedAt) {
-			until := slices.MinFunc([]time.Time{gap.Until, e.QueuedAt}, time.Time.Compare)
-			err = t.addQueueGap(ctx, name, hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: until})
-		}
-		if err == nil {
-			err = meshaccess.Engine(t.deps.Mesh).Registry.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // createQueue creates an endpoint's missing queue. An endpoint that is older than the events stream was restored after
 // JetStream lost its store. It got no events until the restore, so that period is recorded as missed.
@@ -82,7 +19,7 @@ func (t *Reconciler) createQueue(ctx context.Context, e *endpoints.Endpoint) err
 	if err != nil {
 		return err
 	}
-	if created := natsconn.FirstCreated(events.CachedInfo()); e.QueuedAt.Before(created) {
+	if created := natsconn.FirstCreated(events.CachedInfo()); e.QueuedSince().Before(created) {
 		if err := t.addRestoreGaps(ctx, e, created); err != nil {
 			return err
 		}

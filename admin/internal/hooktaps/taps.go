@@ -18,9 +18,8 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Reconciler maintains the taps of webhook endpoints that operators created. It refills from the outbox the events
-// that were trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed
-// endpoints.
+// A Reconciler maintains the routers, queues and durables of webhook endpoints that operators created. It refills from
+// the outbox the events that a router or a full queue has missed, and cleans up after removed endpoints.
 type Reconciler struct {
 	deps *handler.Deps
 	log  zerolog.Logger
@@ -63,12 +62,11 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	taps, disabled, awaitsChoice := map[string]*mesh.SubscriptionState{}, map[string]bool{}, map[string]bool{}
+	taps, awaitsChoice := map[string]*mesh.SubscriptionState{}, map[string]bool{}
 	for i := range subs {
 		taps[subs[i].Name] = &subs[i]
 	}
 	for _, st := range states {
-		disabled[st.Subscription] = st.Disabled
 		awaitsChoice[st.Subscription] = !st.Unsent.TenantsSince.IsZero() && st.Unsent.ChosenAt.IsZero()
 		if taps[st.Subscription] == nil {
 			taps[st.Subscription] = new(mesh.SubscriptionState)
@@ -86,8 +84,6 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	}
 	note(t.deps.Endpoints.SyncTopics(ctx), "")
 	note(t.refillSharedGaps(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
-	movable, err := t.movable(ctx, list)
-	note(err, "")
 	routed := map[string]bool{}
 	for _, e := range list {
 		name := endpoints.SubscriptionOf(e.ID)
@@ -97,7 +93,7 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 		tap := taps[name]
 		delete(taps, name)
 		_, hasQueue := queues[name]
-		placed := !e.HasDurable() || tap != nil && tap.Durable != nil
+		placed := e.Queued() || tap != nil && tap.Durable != nil
 		for _, consumer := range e.Consumers {
 			if router := endpoints.RouterOf(consumer); e.Queued() && !routed[router] {
 				routed[router] = true
@@ -109,13 +105,6 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 			note(t.createQueue(ctx, e), name)
 		case !placed:
 			note(t.deps.Endpoints.Place(ctx, e), name)
-		case e.Queued():
-			note(t.finishMove(ctx, e, tap), name)
-		case disabled[name]:
-		case movable(tap):
-			note(t.deps.Endpoints.Move(ctx, *e), name)
-		default:
-			note(t.Refill(ctx, tap), name)
 		}
 	}
 	for name, tap := range taps {

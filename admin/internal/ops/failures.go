@@ -167,12 +167,6 @@ func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, 
 // already failed there, because records counts them.
 func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (groups []client.FailureGroup) {
 	snap := s.Snapshots.Peek()
-	taps := map[string]*mesh.Durable{}
-	for i := range snap.Subscriptions {
-		if d := snap.Subscriptions[i].Durable; d != nil && d.Kind == mesh.KindTap {
-			taps[snap.Subscriptions[i].Name] = d
-		}
-	}
 	retried := map[string]int{}
 	for i := range records {
 		retried[records[i].Subscription] += records[i].Retryable
@@ -183,9 +177,6 @@ func (s *Handlers) heldGroups(consumer string, records []client.FailureGroup) (g
 			continue
 		}
 		held := e.Waiting - retried[e.Subscription]
-		if tap := taps[e.Subscription]; tap != nil && !e.Queued {
-			held += int(tap.Lag())
-		}
 		if held <= 0 {
 			continue
 		}

@@ -17,7 +17,7 @@ func topicListeners(ctx context.Context, snap *snapshot.Snapshot) (listeners []s
 		if !slices.Contains(e.Consumers, endpoints.TopicsConsumer) {
 			continue
 		}
-		l := subhealth.Listener{Endpoint: snap.EndpointState(e), Subscription: e.Subscription, Queued: e.Queued, EventTypes: e.EventTypes}
+		l := subhealth.Listener{Endpoint: snap.EndpointState(e), Subscription: e.Subscription, EventTypes: e.EventTypes}
 		if access.ActorOf(ctx).May(access.ViewEndpoints) {
 			l.Name = e.Name
 		}

@@ -152,6 +152,11 @@ func (s *Snapshot) HealthFacts(ctx context.Context, t *Tally) *subhealth.Facts {
 	return f
 }
 
+// IsQueuePaused reports whether an operator has paused a webhook endpoint's queue.
+func (s *Snapshot) IsQueuePaused(name string) bool {
+	return s.health.queues.ByName[name].PausedUntil.After(s.health.natsTime)
+}
+
 func (s *Snapshot) endpointStates() map[string][]subhealth.Endpoint {
 	all := map[string][]subhealth.Endpoint{}
 	for i := range s.Endpoints {

@@ -137,16 +137,15 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		return nil, nil
 	}
 	snap := t.s.Snapshots.Peek()
-	runs, durables := subview.ProcessesBySubscription(snap.Processes), map[string]*mesh.Durable{}
+	runs := subview.ProcessesBySubscription(snap.Processes)
 	for i := range snap.Subscriptions {
 		d := snap.Subscriptions[i].Durable
 		if d == nil || d.Kind != mesh.KindTap {
 			continue
 		}
-		durables[d.Subscription] = d
 		tap := stalledTap{subscription: d.Subscription, name: d.Subscription, durable: d, wants: func(r *outbox.Row) bool { return slices.Contains(d.Consumers, r.Consumer) }}
-		switch _, isEndpoint := endpoints.IDOf(d.Subscription); {
-		case isEndpoint || !access.ActorOf(ctx).May("outbox:subscription:view"):
+		switch {
+		case !access.ActorOf(ctx).May("outbox:subscription:view"):
 		case d.Paused:
 			tap.reason = "is paused"
 		case d.Waiting == 0 && len(runs[d.Subscription]) == 0:
@@ -161,7 +160,7 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		switch e := &snap.Endpoints[i]; {
 		case !e.Enabled:
 			reasons[e.Id] = "is disabled"
-		case !e.PausedUntil.IsZero(), durables[e.Subscription] != nil && durables[e.Subscription].Paused:
+		case !e.PausedUntil.IsZero(), snap.IsQueuePaused(e.Subscription):
 			reasons[e.Id] = "is paused"
 		case !e.FailingSince.IsZero():
 			reasons[e.Id] = "is failing"
@@ -178,14 +177,7 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		if reasons[e.ID] == "" || e.Owner || len(taps) >= maxLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
 			continue
 		}
-		tap := stalledTap{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID}
-		if !e.Queued() {
-			tap.durable = durables[tap.subscription]
-			if tap.durable == nil {
-				continue
-			}
-		}
-		taps = append(taps, tap)
+		taps = append(taps, stalledTap{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID})
 	}
 	return taps, err
 }
@@ -197,11 +189,7 @@ const routingSlack = time.Minute
 // been acked already.
 func (t *tracer) backlogOf(ctx context.Context, tap *stalledTap) (func(*outbox.Row) bool, error) {
 	if d := tap.durable; d != nil {
-		last := d.Delivered
-		if tap.endpointID != "" { // an endpoint naks messages that it has fetched, so only the ack floor shows its progress
-			last = d.AckFloor
-		}
-		return func(r *outbox.Row) bool { return uint64(r.StreamSeq) > last }, nil
+		return func(r *outbox.Row) bool { return uint64(r.StreamSeq) > d.Delivered }, nil
 	}
 	names := hookstream.Of(t.s.Mesh.Names)
 	stream, err := t.s.Mesh.Open(ctx, names.Queues())

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -131,7 +132,7 @@ func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[clien
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
 	if err := s.Endpoints.Place(ctx, &e); err != nil {
-		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
+		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the queue or durable of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
 	warnings := slices.Concat(s.missedTopics(ctx, &e, nil), s.repeatedEndpoint(ctx, &e))
@@ -147,7 +148,7 @@ func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.
 	shown := shownEndpoint(r.Id, &e, &st)
 	if shown.Queued {
 		waiting := s.QueueBacklog(ctx, shown.Subscription)
-		shown.Waiting = waiting[shown.Subscription]
+		shown.Waiting = waiting[shown.Subscription] + s.unrouted(ctx, &e)
 		shown.WaitingUnknown = waiting == nil
 	} else if !shown.Configured { // those share their subscription
 		shown.Waiting, shown.WaitingUnknown = s.durableBacklog(ctx, shown.Subscription)
@@ -157,7 +158,19 @@ func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.
 	return handler.Out{ETag: handler.ETag(version), Body: all[0]}, nil
 }
 
-// durableBacklog counts the events that an endpoint's durable has not acked, whether they pass its filters or not.
+// unrouted counts the events that wait at an endpoint's routers while no process runs them. They may not pass its filters.
+func (s *Handlers) unrouted(ctx context.Context, e *endpoints.Endpoint) (n int) {
+	if unserved, _ := subhealth.QueuesUnserved(ctx, s.Mesh); !unserved { // the queue's count reports an outage
+		return 0
+	}
+	for _, consumer := range e.Consumers {
+		lag, _ := s.durableBacklog(ctx, endpoints.RouterOf(consumer))
+		n += lag
+	}
+	return n
+}
+
+// durableBacklog counts the events that a subscription has not acked.
 func (s *Handlers) durableBacklog(ctx context.Context, subscription string) (n int, unknown bool) {
 	sub, err := s.Mesh.Subscription(ctx, subscription)
 	if err != nil {
@@ -187,7 +200,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	warnings := slices.Concat(droppedByPut(r.Body, &old), s.missedTopics(ctx, &e, old.Types), s.widenedBacklog(ctx, &e, &old), s.remainingPause(&e, &old, &st))
+	warnings := slices.Concat(droppedByPut(r.Body, &old), s.missedTopics(ctx, &e, old.Types), s.remainingPause(&e, &old, &st))
 	if old.Undecided() && !e.Undecided() && !st.Unsent.TenantsSince.IsZero() {
 		st.Unsent.ChosenAt = e.UpdatedAt
 		warnings = append(warnings, "the endpoint has missed tenants' events: to send them, run `jetmesh webhooks resend "+e.ID+" --missed`")
@@ -195,7 +208,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, warnings...)}, nil
 }
 
-// DeleteWebhookEndpoint deletes an endpoint. Package hooktaps deletes its tap once no process runs it.
+// DeleteWebhookEndpoint deletes an endpoint. Package hooktaps deletes its queue or durable.
 func (s *Handlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
 	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {

@@ -61,33 +61,6 @@ func (s *Handlers) remainingPause(e, before *endpoints.Endpoint, st *webhook.Sta
 		st.PausedUntil.UTC().Format(time.RFC3339), e.ID)}
 }
 
-// widenedBacklog warns if an update lets earlier events through. A durable filters when it delivers, whereas a queue
-// holds only the events that passed the filters of their time.
-func (s *Handlers) widenedBacklog(ctx context.Context, e, before *endpoints.Endpoint) []string {
-	if !e.HasDurable() || !widens(e, before) {
-		return nil
-	}
-	d, _, err := s.Mesh.Durable(ctx, s.Mesh.Names.TapDurable(endpoints.SubscriptionOf(e.ID)))
-	if err == nil && d.Lag() == 0 { // the update is stored, so an error only means that there may be a backlog
-		return nil
-	}
-	return []string{"the wider filters also apply to the backlog, so the endpoint may get events from before this change: " +
-		"to avoid that, restore the filters until it has caught up"}
-}
-
-// widens reports whether e's filters may pass an event that those of before excluded.
-func widens(e, before *endpoints.Endpoint) bool {
-	for name, value := range before.Match {
-		if e.Match[name] != value {
-			return true
-		}
-	}
-	if len(e.Types) == 0 {
-		return !before.WantsType("*")
-	}
-	return slices.ContainsFunc(e.Types, func(t string) bool { return !before.WantsType(t) })
-}
-
 // droppedByPut returns warnings about the settings that a PUT has reset because its body left them out. The command
 // line, which always sends every setting, recognizes these warnings by their first word.
 func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (warnings []string) {

@@ -185,9 +185,8 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
-	if err != nil || hookqueue.Of(m).Register(t.Context(), "hook_4", nil) != nil || hookqueue.Of(m).AddGap(t.Context(), "hook_4", hookqueue.Gap{}) != nil {
-		t.Fatalf("cannot set up a queue with a gap: %v", err)
+	if hookqueue.Of(m).Register(t.Context(), "hook_4", nil) != nil || hookqueue.Of(m).AddGap(t.Context(), "hook_4", hookqueue.Gap{}) != nil {
+		t.Fatal("cannot set up a queue with a gap")
 	}
 	_, by = examine(t, p.cfg)
 	expect(t, by, "webhooks", doctor.Warning, "no process is delivering")

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh"
@@ -38,7 +37,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	var closestRole mesh.Role // the role with the fewest missing permissions
 	peers := e.m.Names.AdminSubject(">")
 	optional := func(subject string) bool {
-		return subject == peers || hookstream.Of(e.m.Names).IsRight(subject) || natsrights.IsLongAck(subject)
+		return subject == peers || natsrights.IsLongAck(subject)
 	}
 	for _, role := range mesh.Roles() {
 		lacks[role] = slices.DeleteFunc(info.missingPermissions(e.m.Names.Permissions(role)), optional)

@@ -26,8 +26,6 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 	}
 	m, err := mesh.New(p.NC, mesh.Config{})
 	must(err)
-	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
-	must(err)
 	store := hookqueue.Of(m)
 	for _, queue := range []string{"hook_late", "hook_late", "hook_full", "hook_paused"} {
 		e := meshtest.Event("webhook")

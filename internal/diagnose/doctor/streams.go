@@ -99,7 +99,7 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		f = f.fact("fullInSeconds", seconds(left))
 	}
 	if name == hookstream.Of(names).Queues() && share > 0.5 {
-		return f.level(Warning, "each endpoint's queue is cut to 100 events: fix or remove unreachable endpoints, or run `jetmesh topology apply --webhook-queue-bytes BYTES`")
+		return f.level(Warning, "each endpoint's queue is cut to 100 events: fix or remove unreachable endpoints, or run `jetmesh topology apply --change --webhook-queue-bytes BYTES`")
 	}
 	advice := map[string]string{
 		names.EventsStream():           "let its subscribers catch up, see subscription.lag: when it is full the relay pauses",

@@ -10,7 +10,6 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
 	"jetmesh/webhook/endpoints"
@@ -69,14 +68,6 @@ func calmQueues(facts *subhealth.Facts) Finding {
 // queueFindings reports the queues that have no process, or are full, late or paused.
 func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts) (findings []Finding) {
 	queues := facts.Queues.ByName
-	if len(queues) == 0 {
-		return nil
-	}
-	stream := hookstream.Of(e.m.Names).Queues()
-	if has, err := hookstream.Usable(ctx, e.m.JetStream(), stream); err == nil && !has { // after an error, the facts are unread
-		return []Finding{ok("%s the stream %s, which is missing or denied", quantity.Phrase(len(queues), "endpoint needs", "endpoints need"), stream).
-			level(Error, "give the NATS users the permissions from `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}
-	}
 	var unserved Finding
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
 		q, h := queues[name], facts.Of(facts.Queues.Subscription(name))

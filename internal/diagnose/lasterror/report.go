@@ -181,7 +181,7 @@ func remedyFor(err error) string {
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return "check that it logs in as the NATS user of its role; if so, give its NATS user the permissions that `jetmesh topology permissions` prints"
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return "run `jetmesh topology apply`; the stream of webhook queues needs --webhook-queues"
+		return "run `jetmesh topology apply`"
 	case state == "42501" && strings.Contains(text, "row-level security"):
 		return "give its database user a policy for all rows of that table, or turn its row-level security off"
 	case state == "42501" && strings.Contains(text, " pg_"):

@@ -11,7 +11,6 @@ type Listener struct {
 	Endpoint
 	Name         string // empty if the reader may not see endpoints
 	Subscription string
-	Queued       bool
 	EventTypes   []string
 }
 
@@ -26,11 +25,7 @@ func (f *Facts) Subscribers(subs []mesh.SubscriptionState, listeners []Listener)
 	all := Subscribers{subscriptions: f.All(subs), listeners: map[string]Health{}}
 	for i := range listeners {
 		l := &listeners[i]
-		h, listed := all.subscriptions[l.Subscription]
-		if l.Queued && (!listed || h.State == Removed) {
-			h = f.Of(f.Queues.Subscription(l.Subscription))
-		}
-		h = l.Health(h, f.Now)
+		h := l.Health(f.Of(f.Queues.Subscription(l.Subscription)), f.Now)
 		for j := range h.Conditions {
 			l.attribute(&h.Conditions[j])
 		}

@@ -69,7 +69,7 @@ func ReadQueues(ctx context.Context, m *mesh.Mesh, known *Facts) (q Queues, err 
 
 // QueuesUnserved reports whether no process delivers the queues.
 func QueuesUnserved(ctx context.Context, m *mesh.Mesh) (bool, error) {
-	runners, _, err := hookqueue.Of(m).Runners(ctx)
+	runners, err := hookqueue.Of(m).Runners(ctx)
 	return err == nil && len(runners) == 0, err
 }
 
@@ -79,16 +79,11 @@ func (q Queues) Subscription(name string) *mesh.SubscriptionState {
 	return &mesh.SubscriptionState{Name: name, Kind: mesh.KindTap, Consumers: queue.Consumers, Queue: &queue}
 }
 
-// After returns subs followed by the queues. An endpoint that moves from a durable to a queue is listed once.
+// After returns subs followed by the queues.
 func (q Queues) After(subs []mesh.SubscriptionState) []mesh.SubscriptionState {
-	all, durable := slices.Clip(subs), map[string]bool{}
-	for i := range subs {
-		durable[subs[i].Name] = durable[subs[i].Name] || subs[i].Exists()
-	}
+	all := slices.Clip(subs)
 	for _, name := range slices.Sorted(maps.Keys(q.ByName)) {
-		if !durable[name] {
-			all = append(all, *q.Subscription(name))
-		}
+		all = append(all, *q.Subscription(name))
 	}
 	return all
 }

@@ -40,7 +40,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		d.reject(ctx, err)
 		return false
 	}
-	if d.shouldSkip() || d.deliveredByQueue() {
+	if d.shouldSkip() {
 		d.finish(ctx, settlement{answer: message.Ack})
 		return false
 	}
@@ -109,12 +109,6 @@ func (d *delivery) shouldSkip() bool {
 // that the stream no longer holds.
 func (d *delivery) publishedForTapsOnly() bool {
 	return !d.r.sub.Tap && d.msg.Headers().Get(sibling.HeaderUnowned) != ""
-}
-
-// deliveredByQueue reports whether the webhook endpoint's queue delivers the event instead of this subscription; see
-// [Subscription].Until.
-func (d *delivery) deliveredByQueue() bool {
-	return !d.r.sub.Until.IsZero() && !d.publishedAt().Before(d.r.sub.Until)
 }
 
 // resetForTap removes the owner's generation and failure counts from a tap's event. The generation is kept only for a

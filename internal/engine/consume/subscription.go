@@ -36,7 +36,6 @@ type Subscription struct {
 
 	Tap        bool
 	typeFilter *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
-	Until      time.Time       // the endpoint's queue delivers events published from this time on; zero if never
 	Budget     *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes     map[Route]Handler
 	Databases  map[Route]sibling.Database // the database of each handler made with outbox.Handle

@@ -174,6 +174,20 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 	}, nil
 }
 
+// WhileLocked calls do while it holds the mesh's change lock. It waits for the lock.
+func (reg *Registry) WhileLocked(ctx context.Context, do func(context.Context) error) error {
+	for {
+		locked, unlock, err := reg.lockChanges(ctx)
+		if err == nil {
+			defer unlock()
+			return do(locked)
+		}
+		if !errors.As(err, new(*meshtype.ChangeError)) {
+			return err
+		}
+	}
+}
+
 // A lockSighting is when this process first saw a revision of the lock.
 type lockSighting struct {
 	revision uint64

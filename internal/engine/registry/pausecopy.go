@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -69,7 +70,7 @@ func (reg *Registry) Pauses(ctx context.Context) (list []Pause, err error) {
 // checkpoints. A subscription without a durable gets a checkpoint without a position, so its durable begins paused.
 func (reg *Registry) RestorePause(ctx context.Context, p Pause) error {
 	var err error
-	if p.Kind == kindQueue {
+	if p.Kind == kindQueue || p.Kind == meshtype.KindTap && strings.HasPrefix(p.Subscription, hookstream.QueuePrefix) { // a copy from before the upgrade
 		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, floors.Queue.Key(p.Subscription), func(q *meshtype.Queue, found bool) bool {
 			if q.PausedUntil.After(reg.bus.Now()) {
 				return false

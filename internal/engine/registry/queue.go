@@ -17,7 +17,7 @@ import (
 // Destination is [Registry.Subscription] that also finds queues.
 func (reg *Registry) Destination(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if q, found, err := reg.queueNamed(ctx, name); err != nil || found {
-		return meshtype.SubscriptionState{Name: name, Kind: meshtype.KindTap, Consumers: q.Consumers, Queue: &q}, err
+		return queueState(name, q), err
 	}
 	return reg.Subscription(ctx, name)
 }
@@ -42,25 +42,25 @@ func (reg *Registry) noSubscription(ctx context.Context, name string) error {
 	return fmt.Errorf("%w: %.80q", meshtype.ErrNoSubscription, name)
 }
 
-// setPause sets the pause of a subscription's durable or queue. A tap that is moving to a queue has both.
+// setPause sets the pause of a subscription's durable or queue.
 func (reg *Registry) setPause(ctx context.Context, name string, until time.Time, by string) (meshtype.SubscriptionState, error) {
-	s, err := reg.pauseDurable(ctx, name, until, by)
-	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
-		return s, err
+	q, isQueue, err := reg.queueNamed(ctx, name)
+	if err != nil {
+		return meshtype.SubscriptionState{}, err
 	}
-	queue, queueErr := reg.Destination(ctx, name)
-	if queueErr != nil {
-		return s, queueErr
+	if !isQueue {
+		return reg.pauseDurable(ctx, name, until, by)
 	}
-	if queue.Queue == nil {
-		return s, err
-	}
-	if until.IsZero() && !queue.Queue.PausedUntil.After(reg.bus.Now()) {
+	if until.IsZero() && !q.PausedUntil.After(reg.bus.Now()) {
 		reg.acceptLostPause(ctx, name)
 	}
-	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, floors.Queue.Key(name), func(q *meshtype.Queue, found bool) bool {
+	q, err = kv.Change(ctx, reg.Checkpoints.Bucket, floors.Queue.Key(name), func(q *meshtype.Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
 	})
-	return queue, err
+	return queueState(name, q), err
+}
+
+func queueState(name string, q meshtype.Queue) meshtype.SubscriptionState {
+	return meshtype.SubscriptionState{Name: name, Kind: meshtype.KindTap, Consumers: q.Consumers, Queue: &q}
 }

@@ -82,13 +82,18 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, err
 	}
+	var upgrade Upgrade
 	if r == meshtype.RoleAdmin {
-		if err := m.upgrade(ctx); err != nil {
+		var err error
+		if upgrade, err = m.PlanUpgrade(ctx); err != nil {
+			return nil, err
+		}
+		if err := upgrade.Refusal(); err != nil {
 			return nil, err
 		}
 	}
 	full := map[string]jetstream.StreamConfig{}
-	for _, cfg := range requiredStreams(withDefaults(t), m.bus.Names) {
+	for _, cfg := range requiredStreams(m.sizesToCreate(ctx, t), m.bus.Names) {
 		full[cfg.Name] = cfg
 	}
 	var states []meshtype.StreamState
@@ -101,7 +106,7 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 		}
 		return refusal == nil
 	})
-	for _, want := range requiredStreams(t, m.bus.Names) {
+	for _, want := range m.streamsOfUser(ctx, t) {
 		st := meshtype.StreamState{Stream: want.Name, State: meshtype.StreamExists}
 		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created, mayCreate)
 		if refusal != nil {
@@ -117,6 +122,9 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 		}
 		states = append(states, st)
 		errs = append(errs, st.Err)
+	}
+	if upgrade.From < upgrade.To && !slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamFailed }) {
+		errs = append(errs, m.upgrade(ctx))
 	}
 	return states, joinMissing(errs)
 }
@@ -163,21 +171,20 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
 func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error {
-	return m.verify(ctx, t, func(string, error) bool { return false })
+	return m.verify(ctx, t, m.streamsOfUser(ctx, t), func(string, error) bool { return false })
 }
 
 // verifyForWork is [Manager.VerifyTopology] for a process that is about to work.
 func (m *Manager) verifyForWork(ctx context.Context, t meshtype.Topology) error {
-	return m.verify(ctx, t, func(stream string, err error) bool {
+	return m.verify(ctx, t, m.streamsOfRole(t), func(stream string, err error) bool {
 		return m.worksWithout(m.bus.RoleOr(meshtype.RoleHandler), stream, err)
 	})
 }
 
-func (m *Manager) verify(ctx context.Context, t meshtype.Topology, ignore func(stream string, err error) bool) error {
+func (m *Manager) verify(ctx context.Context, t meshtype.Topology, all []jetstream.StreamConfig, ignore func(stream string, err error) bool) error {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
-	all := requiredStreams(t, m.bus.Names)
 	errs := make([]error, len(all))
 	_ = bus.EachTogether(len(all), func(i int) error {
 		switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
@@ -198,7 +205,7 @@ func (m *Manager) verify(ctx context.Context, t meshtype.Topology, ignore func(s
 // names the missing ones, or the reason why JetStream is unavailable. It compares no settings. A stream that this user
 // may not look up counts as usable.
 func (m *Manager) CheckStreams(ctx context.Context) error {
-	all := requiredStreams(meshtype.Topology{}, m.bus.Names)
+	all := m.streamsOfRole(meshtype.Topology{})
 	missing := make([]error, len(all))
 	streams := func() error {
 		return bus.EachTogether(len(all), func(i int) error {
@@ -234,6 +241,9 @@ func (m *Manager) checkTopology(ctx context.Context, t meshtype.Topology) error 
 	}
 	if r := t.Replicas; r != 0 && r != 1 && r != 3 {
 		return check.Errorf("replicas", "must be 1 or 3, not %d", r)
+	}
+	if t.WebhookQueueDepth < 0 || t.WebhookQueueDepth == 1 {
+		return check.Errorf("webhookQueueDepth", "must be at least 2, not %d", t.WebhookQueueDepth)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -17,6 +18,9 @@ func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compare MaxAge only if the wanted configuration sets it
 	case "KV_" + m.bus.Names.FloorsBucket():
 		want.MaxBytes = 0 // an existing bucket may have no size limit
+	case hookstream.Of(m.bus.Names).Queues():
+		want.MaxMsgsPerSubject = cmp.Or(want.MaxMsgsPerSubject, got.MaxMsgsPerSubject)
+		want.Duplicates = 0 // it keeps the window of its creation
 	}
 	if want.Name != m.bus.Names.EventsStream() {
 		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow only a shorter dedupe window

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
@@ -74,11 +75,22 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 	replicas, size := cmp.Or(want.Replicas, got.Replicas), cmp.Or(want.MaxBytes, got.MaxBytes)
 	metadata := WithGivenReplicas(m.bus.Names, got, want.Replicas)
 	want.Replicas, want.MaxBytes = 0, 0
+	depth := got.MaxMsgsPerSubject
+	if want.Name == hookstream.Of(m.bus.Names).Queues() {
+		depth = cmp.Or(want.MaxMsgsPerSubject, depth)
+		want.MaxMsgsPerSubject = 0
+	}
 	if err := m.compareOwnStream(want, got); err != nil {
 		return nil, err
 	}
 	if size > 0 && (size < got.MaxBytes || got.MaxBytes <= 0) && used > size/5*4 {
 		return nil, fmt.Errorf("mesh: a size of %d bytes could delete messages: %s needs at least %d", size, want.Name, (used/4+1)*5)
+	}
+	if depth != got.MaxMsgsPerSubject {
+		if used > 0 && (depth < got.MaxMsgsPerSubject || got.MaxMsgsPerSubject <= 0) {
+			return nil, fmt.Errorf("mesh: a depth of %d could delete waiting events: try again when %s is empty", depth, want.Name)
+		}
+		changes = append(changes, fmt.Sprintf("max_msgs_per_subject from %d to %d", got.MaxMsgsPerSubject, depth))
 	}
 	if replicas > got.Replicas && !m.bus.MayBeClustered() { // NATS 2.12 would accept the number, and keep one copy
 		return nil, fmt.Errorf("mesh: change stream %s: %w", want.Name, bus.ErrStandalone)
@@ -99,10 +111,10 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 			changes = append(changes, fmt.Sprintf("max_ack_pending of %d durables raised", raised))
 		}
 	}
-	if replicas == got.Replicas && size == got.MaxBytes {
+	if replicas == got.Replicas && size == got.MaxBytes && depth == got.MaxMsgsPerSubject {
 		return changes, nil
 	}
-	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]any{"num_replicas": replicas, "max_bytes": size, "metadata": metadata})
+	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]any{"num_replicas": replicas, "max_bytes": size, "max_msgs_per_subject": depth, "metadata": metadata})
 	if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}

@@ -18,23 +18,23 @@ import (
 // minTotalBytes is the smallest total size whose smallest stream still holds a few messages of 1 MiB.
 const minTotalBytes = 128 << 20
 
-// Divide returns the sizes at which all streams of a mesh, the optional ones included, reserve at most total bytes on
+// Divide returns the sizes at which all streams of a mesh reserve at most total bytes on
 // one replica. The proportions are about those of the defaults. No size exceeds maxStream, unless that is 0.
-func Divide(total, maxStream int64) (t meshtype.Topology, hooks meshtype.WebhookStreams, err error) {
+func Divide(total, maxStream int64) (t meshtype.Topology, err error) {
 	if total < minTotalBytes {
-		return t, hooks, check.Errorf("totalBytes", "must be at least %d, not %d", minTotalBytes, total)
+		return t, check.Errorf("totalBytes", "must be at least %d, not %d", minTotalBytes, total)
 	}
 	capped := func(size int64) int64 { return min(size, cmp.Or(maxStream, size)) }
 	t.MaxLedger = capped(total / 24)
 	t.MaxDeadBytes = capped(total / 12)
-	hooks.QueueBytes = t.MaxLedger
-	hooks.FailureBytes = min(t.MaxLedger, 128<<20)
-	rest := total - hooks.QueueBytes - hooks.FailureBytes
+	t.WebhookQueueBytes = t.MaxLedger
+	t.WebhookFailureBytes = min(t.MaxLedger, maxAttemptsBytes)
+	rest := total
 	for _, cfg := range requiredStreams(t, meshtype.Names{})[1:] { // all but the events stream
 		rest -= cmp.Or(cfg.MaxBytes, min(t.MaxLedger, fallbackMaxBytes))
 	}
 	t.MaxBytes = capped(rest)
-	return t, hooks, nil
+	return t, nil
 }
 
 // checkRoom returns an error if the account's limits leave no room for the missing streams, so that none is created.
@@ -72,7 +72,7 @@ func (m *Manager) roomFor(ctx context.Context, account *jetstream.AccountInfo, t
 	var streams int
 	var needed int64
 	asked := requiredStreams(t, m.bus.Names)
-	for i, cfg := range requiredStreams(withDefaults(t), m.bus.Names) {
+	for i, cfg := range requiredStreams(m.sizesToCreate(ctx, t), m.bus.Names) {
 		if _, err := m.bus.JS.Stream(ctx, cfg.Name); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			continue
 		}

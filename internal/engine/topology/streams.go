@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -31,9 +33,10 @@ const maxWebhooksBytes, maxEndpointBytes = 64 << 20, 64 << 10
 // The latest request results of each endpoint are kept for operators.
 const maxAttemptsBytes, maxAttemptsPerEndpoint = 128 << 20, 1000
 
+const maxDefaultQueueBytes = 512 << 20
+
 // requiredStreams returns the streams that every mesh has. Processes refuse a stream that is missing or differs in more
-// than its size, so a change here needs a conversion of existing meshes. For optional streams, see
-// [Manager.ApplyWebhookStreams].
+// than its size, so a change here needs a conversion of existing meshes.
 func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{
@@ -126,7 +129,41 @@ func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamCo
 	attempts.MaxAge = 7 * 24 * time.Hour
 	attempts.Discard = jetstream.DiscardOld
 
-	return []jetstream.StreamConfig{events, dead, outcomes, failures, checkpoints, hints, commands, admin, audit, rules, notifications, webhooks, attempts}
+	hooks := hookstream.Of(n)
+	queues := base(hooks.Queues(), hooks.QueueSubject("*"))
+	queues.Description = "events that wait for webhook endpoints"
+	queues.MaxBytes = t.WebhookQueueBytes
+	queues.MaxMsgsPerSubject = t.WebhookQueueDepth
+	queues.DiscardNewPerSubject = true
+	queues.Duplicates = t.DedupeWindow
+
+	failed := base(hooks.Failures(), hooks.FailureSubject("*"))
+	failed.Description = "failed requests to webhook endpoints"
+	failed.MaxBytes = t.WebhookFailureBytes
+	failed.MaxMsgsPerSubject = 10_000
+	failed.MaxAge = 30 * 24 * time.Hour
+	failed.Discard = jetstream.DiscardOld
+
+	return []jetstream.StreamConfig{events, dead, outcomes, failures, checkpoints, hints, commands, admin, audit, rules, notifications, webhooks, attempts, queues, failed}
+}
+
+// streamsOfRole returns the streams that this process needs for its work. Only the roles webhook and admin may look up
+// those of package hookstream.
+func (m *Manager) streamsOfRole(t meshtype.Topology) []jetstream.StreamConfig {
+	all, hooks := requiredStreams(t, m.bus.Names), hookstream.Of(m.bus.Names)
+	if m.bus.Role == meshtype.RoleWebhook || m.bus.Role == meshtype.RoleAdmin {
+		return all
+	}
+	return slices.DeleteFunc(all, func(s jetstream.StreamConfig) bool { return s.Name == hooks.Queues() || s.Name == hooks.Failures() })
+}
+
+// streamsOfUser is like streamsOfRole, but has all streams if the NATS user may look them up or creates streams.
+func (m *Manager) streamsOfUser(ctx context.Context, t meshtype.Topology) []jetstream.StreamConfig {
+	const api = jetstream.DefaultAPIPrefix
+	if m.bus.JS.MayPublish(ctx, api+"STREAM.INFO."+hookstream.Of(m.bus.Names).Queues()) || m.bus.JS.MayPublish(ctx, api+"STREAM.CREATE."+m.bus.Names.EventsStream()) {
+		return requiredStreams(t, m.bus.Names)
+	}
+	return m.streamsOfRole(t)
 }
 
 // Streams looks up the mesh's streams and the streams of its buckets, with their state and, in a cluster, their
@@ -134,7 +171,11 @@ func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamCo
 func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	for _, cfg := range requiredStreams(meshtype.Topology{}, m.bus.Names) {
+	streams := m.streamsOfRole(meshtype.Topology{})
+	if m.bus.Role == "" {
+		streams = m.streamsOfUser(ctx, meshtype.Topology{})
+	}
+	for _, cfg := range streams {
 		info, err := m.bus.JS.ReplicaState(ctx, cfg.Name)
 		switch {
 		case err == nil:
@@ -142,11 +183,6 @@ func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) 
 		case !errors.Is(err, jetstream.ErrStreamNotFound):
 			errs = append(errs, fmt.Errorf("mesh: look up stream %s: %w", cfg.Name, err))
 		}
-	}
-	if m.bus.RoleOr(meshtype.RoleAdmin) == meshtype.RoleAdmin {
-		optional, err := m.optionalStreams(ctx)
-		list = append(list, optional...)
-		errs = append(errs, err)
 	}
 	return list, errors.Join(errs...)
 }

@@ -28,7 +28,7 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		want = append(want, cfg)
 	}
 	names, _ := meshtype.NewNames("")
-	got := requiredStreams(meshtype.Topology{}, names)
+	got := requiredStreams(meshtype.Topology{}, names)[:len(want)]
 	for i := range got {
 		got[i].Description = "" // for people
 	}

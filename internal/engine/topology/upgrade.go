@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/roster"
@@ -34,12 +33,18 @@ func withCurrentVersion(metadata map[string]string) map[string]string {
 	return all
 }
 
+// A Conversion gives queues to the webhook endpoints that an old release has stored with a durable of their own.
+type Conversion interface {
+	// Pending counts the endpoints that are left.
+	Pending(context.Context) (int, error)
+	// Run needs all streams. It may be interrupted, and repeated.
+	Run(context.Context) error
+}
+
 // An Upgrade is what applying the topology would do to the data that NATS has stored.
 type Upgrade struct {
 	From, To int      // versions; both are 0 if there is nothing to upgrade
 	Running  []string // the subscribers whose processes must stop first, sorted
-
-	metadata map[string]string
 }
 
 // Refusal returns an error if processes must stop first.
@@ -59,8 +64,8 @@ func (u Upgrade) ListRunning() string {
 	return strings.Join(u.Running, ", ")
 }
 
-// PlanStreams returns the streams that applying t and hooks would create, and those that it would report as differing.
-func (m *Manager) PlanStreams(ctx context.Context, t meshtype.Topology, hooks meshtype.WebhookStreams) (missing []string, differing []*meshtype.TopologyError, err error) {
+// PlanStreams returns the streams that applying t would create, and those that it would report as differing.
+func (m *Manager) PlanStreams(ctx context.Context, t meshtype.Topology) (missing []string, differing []*meshtype.TopologyError, err error) {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, nil, err
 	}
@@ -77,47 +82,53 @@ func (m *Manager) PlanStreams(ctx context.Context, t meshtype.Topology, hooks me
 			differing = append(differing, differs)
 		}
 	}
-	optional := []string{hookstream.Of(m.bus.Names).Failures()}
-	if !hooks.NoNewQueues {
-		optional = append(optional, hookstream.Of(m.bus.Names).Queues())
-	}
-	for _, name := range optional {
-		if _, err := m.bus.JS.StreamIfAllowed(ctx, name); errors.Is(err, jetstream.ErrStreamNotFound) {
-			missing = append(missing, name)
-		}
-	}
 	return missing, differing, nil
+}
+
+// storedVersion returns the version of the stored data, and the metadata that has it. A new mesh has this release's.
+func (m *Manager) storedVersion(ctx context.Context) (version int, metadata map[string]string, err error) {
+	stream, err := m.bus.JS.Stream(ctx, m.versionedStream())
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return roster.StoreVersion, nil, nil
+	}
+	if err != nil {
+		return 0, nil, fmt.Errorf("mesh: look up stream %s: %w", m.versionedStream(), err)
+	}
+	metadata = stream.CachedInfo().Config.Metadata
+	version, _ = strconv.Atoi(metadata[versionKey])
+	return version, metadata, nil
 }
 
 // PlanUpgrade returns the upgrade that applying the topology would make.
 func (m *Manager) PlanUpgrade(ctx context.Context) (Upgrade, error) {
-	stream, err := m.bus.JS.Stream(ctx, m.versionedStream())
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return Upgrade{}, nil
+	from, _, err := m.storedVersion(ctx)
+	if err != nil || from >= roster.StoreVersion {
+		return Upgrade{}, err
 	}
-	if err != nil {
-		return Upgrade{}, fmt.Errorf("mesh: look up stream %s: %w", m.versionedStream(), err)
+	running, err := m.runByOldRelease(ctx)
+	return Upgrade{From: from, To: roster.StoreVersion, Running: running}, err
+}
+
+// UnconvertedEndpoints counts the webhook endpoints that get their queue from the upgrade.
+func (m *Manager) UnconvertedEndpoints(ctx context.Context) (int, error) {
+	from, _, err := m.storedVersion(ctx)
+	if err != nil || from >= roster.StoreVersion {
+		return 0, err
 	}
-	u := Upgrade{To: roster.StoreVersion, metadata: stream.CachedInfo().Config.Metadata}
-	u.From, _ = strconv.Atoi(u.metadata[versionKey])
-	if u.From >= u.To {
-		return Upgrade{}, nil
-	}
-	u.Running, err = m.runByOldRelease(ctx)
-	return u, err
+	return m.Conversion.Pending(ctx)
 }
 
 // upgrade brings the stored data to this release's version. Every way to apply the topology as an admin passes here, so
 // a conversion belongs here too, and must be repeatable. Afterwards, no process that starts late holds up an admin.
 func (m *Manager) upgrade(ctx context.Context) error {
-	u, err := m.PlanUpgrade(ctx)
-	if err != nil || u.From == u.To {
+	if err := m.Conversion.Run(ctx); err != nil {
 		return err
 	}
-	if err := u.Refusal(); err != nil {
+	_, metadata, err := m.storedVersion(ctx)
+	if err != nil {
 		return err
 	}
-	err = m.bus.JS.SetStreamFields(ctx, m.versionedStream(), map[string]any{"metadata": withCurrentVersion(u.metadata)})
+	err = m.bus.JS.SetStreamFields(ctx, m.versionedStream(), map[string]any{"metadata": withCurrentVersion(metadata)})
 	// An account that requires sizes refuses every change of a stream that has none, until --change gives it one.
 	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless {
 		return fmt.Errorf("mesh: store the version of stream %s: %w", m.versionedStream(), err)

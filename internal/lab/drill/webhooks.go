@@ -8,8 +8,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"slices"
 	"sync"
 	"time"
@@ -86,16 +84,11 @@ func (d *drill) noteRouterGaps(ctx context.Context, filled time.Time) error {
 	return err
 }
 
-// createEndpoints enables webhook queues, creates any missing endpoints, and returns the ids of all endpoints.
+// createEndpoints creates any missing endpoints, and returns the ids of all endpoints.
 func (d *drill) createEndpoints(ctx context.Context, receiverURL string) (ids []string, err error) {
 	// The stream is in commit order only once the consumer has an ordered owner.
 	if _, found, err := d.servers.mesh.Durable(ctx, d.servers.mesh.Names.OwnerDurable(workload.Ordered)); !found {
 		return nil, cmp.Or(err, fmt.Errorf("%s has no owner yet", workload.Ordered))
-	}
-	apply := exec.CommandContext(ctx, d.jetmesh, slices.Concat([]string{"topology", "apply", "--webhook-queues"}, d.topologyFlags())...)
-	apply.Env = append(os.Environ(), "JETMESH_NATS_URL="+d.servers.natsURL())
-	if out, err := apply.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("topology apply: %w: %s", err, out)
 	}
 	c, err := d.login(ctx, admins[0])
 	if err != nil {

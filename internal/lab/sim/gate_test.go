@@ -44,8 +44,6 @@ var oldFaults = []oldFault{
 		{"internal/engine/consume/settle.go", "rec.Generation < d.event.Generation && rec.Closed() {", "!FAULT && @"}}},
 	{"an open transaction holds up all due events", "open-transaction-has-a-due-key", [][3]string{
 		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
-	{"only one outbox refills an endpoint", "endpoint-is-refilled-by-two-outboxes", [][3]string{
-		{"admin/internal/hooktaps/outboxes.go", "if !o.Own && ", "@!FAULT && "}}},
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
 		{"outbox/replace.go", "holds = durable.HoldOnFailure", "@ && !FAULT"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{

@@ -72,9 +72,6 @@ func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 	for _, s := range r.heldUp {
 		list = append(list, s.longer(patience))
 	}
-	if moving := stateOf[hookState](w).moving; r.name == "hook" && moving != nil {
-		w.journal.add(func(*journal) { list = append(list, moving.longer(patience)) })
-	}
 	if w.mayLackWakeUp(e) {
 		list = append(list, span{from: e.committed, to: e.committed.Add(w.settings.duration("poll"))})
 	}
@@ -207,7 +204,7 @@ func (w *world) isOrdered(r *reader) bool {
 
 // hasLease reports whether a reader's events pass an ordered subscription. The router of queues is one.
 func (w *world) hasLease(r *reader) bool {
-	return w.isOrdered(r) || r.name == "hook" && w.settings["hook-queue"] == "yes"
+	return w.isOrdered(r) || r.name == "hook"
 }
 
 // isBounded reports whether a few unfinished events of a consumer may keep an event from being sent.

@@ -83,7 +83,7 @@ func (w *world) mayBeDropped(f *facts, r *reader, e *event) bool {
 
 // streamKeeps returns for how long a stream with room keeps the events that a tap or an endpoint has not handled.
 func (w *world) streamKeeps(r *reader) time.Duration {
-	if r.name == "hook" && w.settings["hook-ordered"] == "yes" {
+	if r.name == "hook" { // its router is ordered
 		return max(w.settings.duration("stream-retention"), w.settings.duration("retention"))
 	}
 	return w.settings.duration("stream-retention")

@@ -11,16 +11,13 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -28,7 +25,7 @@ import (
 // webhooks sends a consumer's events to a partner's endpoint, whose receiver follows their scripts.
 var webhooks = feature{
 	name:     "webhooks",
-	settings: map[string]string{"hooked": "none orders orders orders mail", "hook-ordered": "no yes", "hook-queue": "no yes"},
+	settings: map[string]string{"hooked": "none orders orders orders mail", "hook-ordered": "no yes"},
 	words:    map[string]string{"process": "sender1", "subscription": "hook", "steps-burst": "sender:ack sender:pull", "steps-retrying": "sender:record"},
 	ops: []op{
 		{"disable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), false) }},
@@ -42,12 +39,6 @@ var webhooks = feature{
 	next:   map[string]string{"retrying": "disable replay-hook", "exhausted": "replay-hook", "handled": "replay-hook", "disable": "burst enable"},
 	start:  startWebhooks,
 	booted: createEndpoint,
-	heal: func(w *world) {
-		if w.reader("hook") != nil && w.settings["hook-queue"] == "yes" && w.wipedSince(w.began) {
-			w.applyTopology() // no relay may have done it yet
-			check(w.applyQueues())
-		}
-	},
 	repair: func(w *world) {
 		if r := w.reader("hook"); r != nil && r.stopped == "disabled" {
 			w.switchEndpoint(w.admin(w.databases[0]), true)
@@ -60,7 +51,6 @@ type hookState struct {
 	id       string
 	created  time.Time
 	disabled []*span
-	moving   *span // from its durable to a queue
 }
 
 func startWebhooks(w *world) {
@@ -91,7 +81,6 @@ func createEndpoint(w *world) {
 	if r == nil {
 		return
 	}
-	check(w.applyQueues())
 	e := must(w.admin(w.databases[0]).CreateWebhookEndpoint(call(), client.WebhookEndpointInput{
 		Name: "partner", Url: "http://" + partnerHost + "/", Consumers: []string{r.consumer()}, AllTenants: true, Secret: "the secret of a simulated partner",
 		MaxRetries: maxAttempts, Ordered: w.settings["hook-ordered"] == "yes", RequestTimeoutSeconds: int(handlerTimeout.Seconds()),
@@ -103,42 +92,6 @@ func createEndpoint(w *world) {
 	if w.settings["hook-ordered"] == "yes" {
 		r.orderedSince = state.created
 	}
-	if w.settings["hook-queue"] == "yes" {
-		moving := &span{mu: &w.journal.mu, from: time.Now()}
-		state.moving = moving
-		go func() {
-			w.awaitNoDurableOf(e.Id)
-			moving.end()
-		}()
-	}
-}
-
-// awaitNoDurableOf waits until an endpoint has moved from its durable to a queue. Its newer events wait for that.
-func (w *world) awaitNoDurableOf(id string) {
-	js := must(jetstream.New(w.nats.Conn()))
-	for found := true; found; time.Sleep(2 * time.Second) {
-		stream, err := js.Stream(call(), "MESH_EVENTS")
-		if err != nil {
-			continue
-		}
-		names := stream.ConsumerNames(call())
-		found = false
-		for name := range names.Name() {
-			found = found || strings.Contains(name, id)
-		}
-		found = found || names.Err() != nil
-	}
-}
-
-// applyQueues creates the streams of webhook queues, if the history uses them.
-func (w *world) applyQueues() error {
-	if w.settings["hook-queue"] != "yes" {
-		return nil
-	}
-	return w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
-		_, err := op.Mesh.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
-		return err
-	})
 }
 
 const partnerHost = "partner.test"

@@ -1,15 +1,13 @@
 package hookstream
 
 import (
-	"context"
-	"errors"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/natsx/natsconn"
 )
 
 // QueuePrefix, followed by the id of a webhook endpoint, is the name of the endpoint's queue.
@@ -17,6 +15,13 @@ const QueuePrefix = "hook_"
 
 // RouterPrefix begins the name of a tap that copies a consumer's events to the queues.
 const RouterPrefix = "webhook-router_"
+
+// RouterLead is how long before its first endpoint a router starts, so that it covers endpoints that are created
+// concurrently.
+const RouterLead = 10 * time.Second
+
+// RouterAckWait is the AckWait of a router.
+const RouterAckWait = 10 * time.Second
 
 // CatalogPrefix, followed by an event type, is the key of the type's entry in the bucket of the endpoints.
 const CatalogPrefix = "type."
@@ -71,21 +76,19 @@ func (n Names) AdminRights() []string {
 	return rights
 }
 
-// IsRight reports whether subject is in SenderRights or AdminRights.
-func (n Names) IsRight(subject string) bool {
-	return slices.Contains(n.SenderRights(), subject) || slices.Contains(n.AdminRights(), subject)
-}
-
-// Usable reports whether the stream exists and the NATS user may access it. js must come from mesh.Mesh.JetStream.
-func Usable(ctx context.Context, js jetstream.JetStream, stream string) (bool, error) {
-	_, err := natsconn.Of(js).StreamIfAllowed(ctx, stream)
-	if IsMissingOrDenied(err) {
-		return false, nil
+// RouterOf returns the name of the router, the tap that copies a consumer's events to the endpoints' queues.
+func RouterOf(consumer string) string {
+	name := RouterPrefix + consumer
+	if len(name) > 64 {
+		name = fmt.Sprintf("%.47s-%.8x", name, sha256.Sum256([]byte(consumer)))
 	}
-	return err == nil, err
+	return name
 }
 
-// IsMissingOrDenied reports whether a lookup failed because the stream is missing or denied.
-func IsMissingOrDenied(err error) bool {
-	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrPermissionViolation)
+// MatchesType reports whether an event type passes an endpoint's filter; see webhook.MatchesType.
+func MatchesType(types []string, eventType string) bool {
+	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
+		begin, more := strings.CutSuffix(t, "*")
+		return t == eventType || more && strings.HasPrefix(eventType, begin)
+	})
 }

@@ -208,12 +208,3 @@ func (g *JS) MayPublish(ctx context.Context, subject string) bool {
 	}
 	return rights.AllowsAll(subject)
 }
-
-// StreamIfAllowed is like Stream, but checks the user's permissions first, so that a denied lookup leaves no violation
-// in the server's log.
-func (g *JS) StreamIfAllowed(ctx context.Context, name string) (jetstream.Stream, error) {
-	if subject := jetstream.DefaultAPIPrefix + "STREAM.INFO." + name; !g.Rights(ctx, zerolog.Nop()).AllowsAll(subject) {
-		return nil, g.asError(&Denial{Subject: g.Route(subject)})
-	}
-	return g.Stream(ctx, name)
-}

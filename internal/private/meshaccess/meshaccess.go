@@ -51,8 +51,6 @@ var Private = sibling.Mesh.(interface {
 	IsTask(mesh.Subscription) bool
 	// Within makes s share a memory budget with other subscriptions.
 	Within(s mesh.Subscription, b *sibling.Budget) mesh.Subscription
-	// Until makes a tap ack, without handling them, the events published at or after t. The tap's queue delivers those.
-	Until(s mesh.Subscription, t time.Time) mesh.Subscription
 	// Around wraps each handler of s.
 	Around(s mesh.Subscription, wrap func(mesh.Handler) mesh.Handler) mesh.Subscription
 	// OnExhausted attaches fn to the handlers of s. fn finds its [sibling.LastCall] in its context. A nil fn is reported.

@@ -432,9 +432,6 @@
     - "a webhook endpoint has invalid settings, its events wait"
   note: "The field `error` names the setting. Correct it with `jetmesh webhooks update`."
 - lines:
-    - "webhook endpoints need a stream that is missing or denied, their events wait"
-  note: "Give the NATS user `webhook` the rights that `jetmesh topology permissions` prints, and run `jetmesh topology apply --webhook-queues`."
-- lines:
     - "cannot read webhook endpoints; known endpoints keep running"
     - "cannot store the state of a webhook endpoint; retrying at the next attempt"
     - "webhook endpoint failed to run, restarting it"

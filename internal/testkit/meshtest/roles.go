@@ -3,6 +3,7 @@ package meshtest
 import (
 	"bytes"
 	_ "embed"
+	"strings"
 	"sync"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"jetmesh"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -37,10 +39,17 @@ func StartRoles(tb testing.TB) *Roles {
 	return startRoles(tb, jetmesh.NATSConf)
 }
 
-// StartFirstReleaseRoles is like StartRoles, with the nats.conf of release 0.1.
+// StartFirstReleaseRoles is like StartRoles, with the nats.conf of release 0.1. Its users webhook and admin also get the
+// rights on the webhook queues, which the upgrade demands.
 func StartFirstReleaseRoles(tb testing.TB) *Roles {
 	tb.Helper()
-	return startRoles(tb, firstRelease)
+	const lastOfBoth = `"mesh.webhook-attempts.*"`
+	names, _ := mesh.NewNames("")
+	parts := strings.SplitAfter(string(firstRelease), lastOfBoth)
+	for i, rights := range [][]string{hookstream.Of(names).SenderRights(), hookstream.Of(names).AdminRights()} {
+		parts[i] += `, "` + strings.Join(rights, `", "`) + `"`
+	}
+	return startRoles(tb, []byte(strings.Join(parts, "")))
 }
 
 // StartRolesWith is like StartRoles, but the admin user may also publish to subjects, a list in the syntax of

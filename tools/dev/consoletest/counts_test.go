@@ -74,11 +74,11 @@ func newKnownState(t *testing.T) knownState {
 	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })
 	must(m.PauseSubscription(t.Context(), "archive", time.Now().Add(time.Hour)))
 
-	must(m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 8 << 20, QueueDepth: 100, FailureBytes: 1 << 20}))
+	must(m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 100}, nil))
 	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
 	must(nil, err)
 	env.Run("endpoints", runner.Run)
-	meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := hookqueue.Of(m).Runners(t.Context()); return ever })
+	meshtest.Await(t, "a process that delivers queues", func() bool { list, _ := hookqueue.Of(m).Runners(t.Context()); return len(list) > 0 })
 	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnprocessableEntity) }))
 	t.Cleanup(partner.Close)
 	for _, name := range []string{"acme", "globex"} {

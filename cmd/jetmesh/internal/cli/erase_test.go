@@ -54,7 +54,6 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20}))
 	handle := func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		d.Note(string(d.Data))
 		switch d.Type {

@@ -31,7 +31,7 @@ func TestEraseWaitsOnlyForEndpointsThatCanGetTheEvent(t *testing.T) {
 		e.Headers = map[string]string{"tenant": c.tenant}
 		o.AwaitStatus(o.Write(e)[0].Row.ID, outbox.StatusDispatched)
 	}
-	o.await("3 events, before its filters", "webhooks show "+id)
+	o.await("3 events", "webhooks show "+id)
 
 	o.expect(exitOK, "ERASED", "", "erase order other-tenant --yes")
 	o.expect(exitOK, "ERASED", "", "erase order other-type --yes")

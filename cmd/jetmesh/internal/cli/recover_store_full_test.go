@@ -28,7 +28,7 @@ import (
 )
 
 // oldEndpoint creates an endpoint of the consumer orders, as if two hours ago.
-func (m *lossyMesh) oldEndpoint(name string, queued bool) (id string, got *webhookReceiver) {
+func (m *lossyMesh) oldEndpoint(name string) (id string, got *webhookReceiver) {
 	t, s := m.t, m.admin.Service
 	t.Helper()
 	got = new(webhookReceiver)
@@ -38,9 +38,7 @@ func (m *lossyMesh) oldEndpoint(name string, queued bool) (id string, got *webho
 		URL: receiver.URL + "/s3cr3t", Headers: map[string]string{"X-Key": "s3cr3t"}, Secrets: []webhook.Secret{{Value: receiverSecret}},
 	}}, "ann"))(t)
 	e.CreatedAt = e.CreatedAt.Add(-2 * time.Hour)
-	if queued {
-		e.QueuedAt = e.CreatedAt
-	}
+	e.QueuedAt = e.CreatedAt
 	bucket := mesh.Documents{Mesh: s.Mesh, Bucket: s.Mesh.Names.WebhooksBucket()}
 	must(bucket.Put(t.Context(), "endpoint."+e.ID, must(json.Marshal(e))(t), e.Revision, 0))(t)
 	if err := s.Endpoints.Place(t.Context(), &e); err != nil {
@@ -112,7 +110,7 @@ func (m *lossyMesh) awaitNothingOwed() {
 func TestRecoverRepairsALostStoreAndEachOutboxOwesTheReplay(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)
-	id, got := m.oldEndpoint("acme", false)
+	id, got := m.oldEndpoint("acme")
 	m.expect(exitOK, "was created", "", "webhooks create --name owner --owner invoices --url https://hooks.example.com/in")
 	waiting := m.oldWebhook()
 	m.awaitNothingOwed()
@@ -160,8 +158,7 @@ func TestRecoverRepairsALostStoreAndEachOutboxOwesTheReplay(t *testing.T) {
 func TestInterruptedRecoverKeepsTheReplayAndNoRefillSendsIt(t *testing.T) {
 	t.Parallel()
 	m, ctx := lossy(t, backupKey), t.Context()
-	m.expect(exitOK, "MESH_HOOKS", "", "topology apply --webhook-queues")
-	id, got := m.oldEndpoint("acme", true)
+	id, got := m.oldEndpoint("acme")
 	waiting := m.oldWebhook()
 	m.loseStore()
 
@@ -169,9 +166,9 @@ func TestInterruptedRecoverKeepsTheReplayAndNoRefillSendsIt(t *testing.T) {
 	must(m.Pool.Exec(ctx, `
 		create function interrupt() returns trigger language plpgsql as 'begin raise exception ''interrupted''; end';
 		create trigger interrupt before update on mesh.admin_backup for each row when (new.key = 'endpoint.`+id+`') execute function interrupt()`))(t)
-	m.expect(exitFailure, "", "interrupted", "recover --yes")
+	m.expect(exitFailure, "", "interrupted", "recover --yes --webhook-queue-depth 500")
 	must(m.Pool.Exec(ctx, `drop trigger interrupt on mesh.admin_backup`))(t)
-	m.expect(operate.ExitPartial, "", "", "recover --yes --webhook-queue-depth 500")
+	m.expect(operate.ExitPartial, "", "", "recover --yes")
 	if depth := must(m.admin.Service.Mesh.Open(ctx, "MESH_HOOKS"))(t).CachedInfo().Config.MaxMsgsPerSubject; depth != 500 {
 		t.Errorf("a queue holds %d events, want 500", depth)
 	}
@@ -192,8 +189,8 @@ func TestInterruptedRecoverKeepsTheReplayAndNoRefillSendsIt(t *testing.T) {
 func TestOwedReplayOutlastsACancelledJobUntilItIsDeclined(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)
-	kept, _ := m.oldEndpoint("kept", false)
-	removed, _ := m.oldEndpoint("removed", false)
+	kept, _ := m.oldEndpoint("kept")
+	removed, _ := m.oldEndpoint("removed")
 	m.Write(slices.Repeat([]mesh.Event{meshtest.Event("orders")}, 300)...)
 	m.loseStore()
 	meshtest.On(t, m.Pool, m.NC)
@@ -224,7 +221,7 @@ func TestOwedReplayOutlastsACancelledJobUntilItIsDeclined(t *testing.T) {
 func TestRecoverKeepsNewStreamsAndIsIncompleteWithoutSecrets(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)
-	id, _ := m.oldEndpoint("acme", false)
+	id, _ := m.oldEndpoint("acme")
 	m.expect(exitOK, "was created", "", "rules create --name on-call --source saga.dead --to chat:https://chat.example.com/s3cr3t")
 	rule := m.idOf("on-call", "rules ls")
 	m.loseStore()
@@ -267,7 +264,7 @@ func TestRecoverChangesNothingOnAMeshWithoutAnAdminServer(t *testing.T) {
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	m := env.NewMesh()
 	before := len(must(m.Streams(t.Context()))(t))
-	code, out, errs := runCommand(t, "recover", "--yes", "--webhook-queues", "--nats-url", server.URL(), "--database-url", env.Pool.Config().ConnString())
+	code, out, errs := runCommand(t, "recover", "--yes", "--nats-url", server.URL(), "--database-url", env.Pool.Config().ConnString())
 	if after := len(must(m.Streams(t.Context()))(t)); code != exitOK || after != before {
 		t.Errorf("code %d, and %d streams in place of %d: %s%s", code, after, before, out, errs)
 	}

@@ -63,9 +63,9 @@ func TestSetupSaysWhatItChangedAndWhatComesNext(t *testing.T) {
 	t.Parallel()
 	e := newEmptyServers(t)
 	setup := "setup --total-bytes 268435456 --grant service=" + e.service
-	e.expect(exitOK, setup, "Tables:  created", "Grants:  given to "+e.service, "Streams: 14 created, 0 unchanged", "jetmesh serve --roles relay,admin")
+	e.expect(exitOK, setup, "Tables:  created", "Grants:  given to "+e.service, "Streams: 15 created, 0 unchanged", "jetmesh serve --roles relay,admin")
 	e.expectServiceMayPublish()
-	e.expect(exitOK, setup, "Tables:  unchanged", "Grants:  unchanged", "Streams: 0 created, 14 unchanged", "jetmesh serve --roles relay,admin")
+	e.expect(exitOK, setup, "Tables:  unchanged", "Grants:  unchanged", "Streams: 0 created, 15 unchanged", "jetmesh serve --roles relay,admin")
 
 	e.Exec(`drop index mesh.outbox_kind; revoke insert on mesh.topic_event from ` + e.service)
 	setVariable(t, "JETMESH_GRANT", "service="+e.service)
@@ -85,14 +85,14 @@ func TestSetupDryRunListsTheChangesAndMakesNone(t *testing.T) {
 	e := newEmptyServers(t)
 	setup := "setup --total-bytes 268435456 --grant service=" + e.service
 	for range 2 {
-		e.expect(exitOK, setup+" --dry-run", "Tables:  would create", "Grants:  would give "+e.service, "would create 14 streams", "Nothing was changed.")
+		e.expect(exitOK, setup+" --dry-run", "Tables:  would create", "Grants:  would give "+e.service, "would create 15 streams", "Nothing was changed.")
 	}
-	e.expect(exitOK, setup, "Tables:  created", "Streams: 14 created")
+	e.expect(exitOK, setup, "Tables:  created", "Streams: 15 created")
 
 	e.Exec(`drop index mesh.outbox_kind`)
-	e.expect(exitOK, "setup --dry-run --webhook-queues --max-bytes 1000000000", "would stay at version", "would build outbox_kind",
-		"would create 1 stream: MESH_HOOKS", "MESH_EVENTS differs")
-	e.expect(exitOK, "setup", "Tables:  built outbox_kind", "Streams: 0 created, 14 unchanged")
+	e.expect(exitOK, "setup --dry-run --max-bytes 1000000000", "would stay at version", "would build outbox_kind",
+		"none is missing", "MESH_EVENTS differs")
+	e.expect(exitOK, "setup", "Tables:  built outbox_kind", "Streams: 0 created, 15 unchanged")
 }
 
 // A team may deploy its handlers while setup runs.
@@ -130,7 +130,7 @@ func TestSetupNamesAWrongSetting(t *testing.T) {
 	setVariable(t, "JETMESH_ADMIN_NATS_URL", e.roles.URL(mesh.RoleAdmin))
 	e.expect(exitFailure, "setup --grant service=nobody", "--grant service=nobody: nothing was granted", "run `jetmesh setup` again")
 	e.expect(exitFailure, "setup --nats-url "+e.roles.URL(mesh.RoleRelay), "may not create")
-	e.expect(exitOK, "setup --total-bytes 268435456", "add --grant service=USER", "14 created")
+	e.expect(exitOK, "setup --total-bytes 268435456", "add --grant service=USER", "15 created")
 }
 
 func TestSetupFromSeveralProcessesAtOnce(t *testing.T) {
@@ -165,7 +165,7 @@ func TestSetupFromSeveralProcessesAtOnce(t *testing.T) {
 			}
 			e.expectServiceMayPublish()
 			e.expect(exitOK, "migrate validate", "at this program's version")
-			e.expect(exitOK, "setup", "Streams: 0 created, 14 unchanged")
+			e.expect(exitOK, "setup", "Streams: 0 created, 15 unchanged")
 		})
 	}
 }
@@ -233,5 +233,5 @@ func TestSetupAtOnceOnACluster(t *testing.T) {
 		})
 	}
 	all.Wait()
-	e.expect(exitOK, setup, "Streams: 0 created, 14 unchanged")
+	e.expect(exitOK, setup, "Streams: 0 created, 15 unchanged")
 }

@@ -24,7 +24,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		return strings.Split(strings.TrimSpace(stdout.String()), "\n"), stderr.String(), code
 	}
 	all := func(state string) []string {
-		lines := []string{"MESH_EVENTS", "MESH_DEAD", "MESH_OUTCOMES", "KV_mesh-failures", "KV_mesh-floors", "MESH_COMMANDS", "KV_mesh-commands", "KV_mesh-admin", "MESH_AUDIT", "KV_mesh-rules", "MESH_NOTIFICATIONS", "KV_mesh-webhooks", "MESH_WEBHOOK_ATTEMPTS", "MESH_WEBHOOK_FAILURES"}
+		lines := []string{"MESH_EVENTS", "MESH_DEAD", "MESH_OUTCOMES", "KV_mesh-failures", "KV_mesh-floors", "MESH_COMMANDS", "KV_mesh-commands", "KV_mesh-admin", "MESH_AUDIT", "KV_mesh-rules", "MESH_NOTIFICATIONS", "KV_mesh-webhooks", "MESH_WEBHOOK_ATTEMPTS", "MESH_HOOKS", "MESH_WEBHOOK_FAILURES"}
 		for i := range lines {
 			lines[i] = state + " " + lines[i]
 		}
@@ -44,9 +44,9 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		t.Fatalf("again: exit code %d, %q, %s", code, lines, errors)
 	}
 	for _, step := range [][2]string{
-		{"--webhook-queue-depth=50", "add --webhook-queues"}, {"--webhook-queues", "created  MESH_HOOKS"}, {"--webhook-queue-depth=50", "changed  MESH_HOOKS"},
+		{"--webhook-queue-depth=50", "differs  MESH_HOOKS"}, {"--webhook-queue-depth=50 --change", "changed  MESH_HOOKS"}, {"--webhook-queue-depth=50", "exists   MESH_HOOKS"},
 	} {
-		lines, errors, _ = apply(mesh.RoleAdmin, step[0])
+		lines, errors, _ = apply(mesh.RoleAdmin, strings.Fields(step[0])...)
 		if !strings.Contains(strings.Join(lines, "\n")+errors, step[1]) {
 			t.Errorf("%s: got %q, %s; want %q", step[0], lines, errors, step[1])
 		}
@@ -56,7 +56,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		t.Errorf("with another retention: exit code %d, %q", code, lines)
 	}
 	lines, errors, code = apply(mesh.RoleAdmin, "--max-bytes", "1048576", "--max-command-bytes", "1048576")
-	if code != exitFailure || lines[6] != "differs  KV_mesh-commands: max_bytes is 2097152, want 1048576" || lines[0] != "differs  MESH_EVENTS: max_bytes is 4294967296, want 1048576" || lines[4] != "exists   KV_mesh-floors" || !strings.Contains(errors, " of 13 streams") || strings.Contains(errors, "max_bytes") {
+	if code != exitFailure || lines[6] != "differs  KV_mesh-commands: max_bytes is 2097152, want 1048576" || lines[0] != "differs  MESH_EVENTS: max_bytes is 4294967296, want 1048576" || lines[4] != "exists   KV_mesh-floors" || !strings.Contains(errors, " of 15 streams") || strings.Contains(errors, "max_bytes") {
 		t.Errorf("with another size: exit code %d, %q, %s", code, lines, errors)
 	}
 

@@ -158,7 +158,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	m.expect(exitOK, "", "", "webhooks disable "+m.idOf("paused", "webhooks ls"))
 	_, stopRelay := m.Relay(outbox.RelayConfig{})
 	waiting := m.Write(meshtest.Event("orders"))[0].Row.ID
-	m.AwaitStatus(waiting, outbox.StatusDispatched) // only the endpoint's durable knows that it still waits
+	m.AwaitStatus(waiting, outbox.StatusDispatched) // only the router knows that it still waits
 	stopRelay()
 	before := m.configured()
 	m.expect(exitOK, "nothing to restore", "", "topology restore")

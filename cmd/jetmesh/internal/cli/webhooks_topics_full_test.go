@@ -24,14 +24,10 @@ func (o *operatedMesh) publishOrder(eventType string) (id string) {
 func TestChangeOfFiltersNamesItsEffects(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)
-	o.Relay(outbox.RelayConfig{})
 	id, _ := o.createHook("--url http://127.0.0.1 --subscriber orders --type order.paid --match region=eu --match tier=gold")
 	update := "webhooks update " + id
-	if _, _, errs := runCommand(t, strings.Fields(update+" --match region=us")...); !strings.Contains(errs, "filter on tier is removed") || strings.Contains(errs, "backlog") {
-		t.Errorf("got %q; want the removed filter, and no backlog", errs)
-	}
-	o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
-	for flags, want := range map[string]string{"--type order.*": "also apply to the backlog", "--match Tenant=acme --match region=us": "set tenant"} {
+	for _, step := range [][2]string{{"--match region=us", "filter on tier is removed"}, {"--match Tenant=acme --match region=us", "set tenant"}} {
+		flags, want := step[0], step[1]
 		if _, _, errs := runCommand(t, strings.Fields(update+" "+flags)...); !strings.Contains(errs, want) {
 			t.Errorf("%s: got %q; want %q", flags, errs, want)
 		}
@@ -46,7 +42,7 @@ func TestCommaInAFilterIsWarnedOf(t *testing.T) {
 	}
 }
 
-func TestShowCountsTheEventsThatWaitWithoutAQueue(t *testing.T) {
+func TestShowCountsTheEventsThatWaitWithoutAProcess(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)
 	o.Relay(outbox.RelayConfig{})
@@ -55,7 +51,7 @@ func TestShowCountsTheEventsThatWaitWithoutAQueue(t *testing.T) {
 	for _, written := range o.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
 		o.AwaitStatus(written.Row.ID, outbox.StatusDispatched)
 	}
-	o.expect(exitOK, "2 events, before its filters", "", "webhooks show "+id)
+	o.expect(exitOK, "2 events", "", "webhooks show "+id)
 }
 
 func TestReplayLeavesOutErasedEvents(t *testing.T) {

@@ -112,9 +112,5 @@ func (d *dev) applyTopology(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := upkeep.AwaitTopology(ctx, m, mesh.Topology{}); err != nil {
-		return err
-	}
-	_, err = m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{NoNewQueues: true})
-	return err
+	return upkeep.AwaitTopology(ctx, m, mesh.Topology{})
 }

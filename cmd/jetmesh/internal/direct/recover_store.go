@@ -15,7 +15,6 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -111,16 +110,6 @@ func (st *storeState) addUnfinished(ctx context.Context, m *mesh.Mesh) error {
 			st.NotRestored = append(st.NotRestored, lacksSecrets(backup.Endpoint, e.ID, e.Name))
 		}
 	}
-	if slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
-		queues := hookstream.Of(m.Names).Queues()
-		has, err := hookstream.Usable(ctx, m.JetStream(), queues)
-		if err != nil {
-			return err
-		}
-		if !has {
-			st.MissingStreams = append(st.MissingStreams, queues)
-		}
-	}
 	owed, err := owedreplay.Of(m).List(ctx)
 	for _, r := range owed {
 		st.OwedReplays = append(st.OwedReplays, owedReplay{Endpoint: r.Endpoint, Since: r.Since, Until: r.Until, Command: r.Command(), Unsent: r.Unsent()})
@@ -151,7 +140,7 @@ func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *setti
 		return st, err
 	}
 	m := op.Mesh
-	t, hooks, err := r.streams.resolve(ctx, m)
+	t, err := r.streams.resolve(ctx, m)
 	if err != nil {
 		return st, err
 	}
@@ -164,10 +153,7 @@ func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *setti
 		if err := createStreams(ctx, cmd, m, t); err != nil {
 			return err
 		}
-		if err := createWebhookStreams(ctx, m, hooks); err != nil {
-			return err
-		}
-		return r.entries.restore(ctx, cmd, s, op, hooks, func(entry backup.Restored) {
+		return r.entries.restore(ctx, cmd, s, op, func(entry backup.Restored) {
 			if entry.Err == nil {
 				restored++
 			}
@@ -207,27 +193,6 @@ func createStreams(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, t mesh
 	for _, e := range wrong {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: stream %s exists, and stays as it is: %s; `jetmesh topology apply --change` alters replicas and sizes\n", e.Stream, streamProblem(e))
 	}
-	return err
-}
-
-// createWebhookStreams creates the missing streams of webhooks, and resizes none.
-func createWebhookStreams(ctx context.Context, m *mesh.Mesh, hooks mesh.WebhookStreams) error {
-	names := hookstream.Of(m.Names)
-	hasQueues, queuesErr := hookstream.Usable(ctx, m.JetStream(), names.Queues())
-	hasFailures, failuresErr := hookstream.Usable(ctx, m.JetStream(), names.Failures())
-	if err := errors.Join(queuesErr, failuresErr); err != nil {
-		return err
-	}
-	if hasFailures && (hasQueues || hooks.NoNewQueues) {
-		return nil
-	}
-	if hasQueues {
-		hooks.QueueBytes, hooks.QueueDepth = 0, 0
-	}
-	if hasFailures {
-		hooks.FailureBytes = 0
-	}
-	_, err := m.ApplyWebhookStreams(ctx, hooks)
 	return err
 }
 

@@ -32,6 +32,13 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 	if upgrade.From < upgrade.To {
 		say(c.out, "Store:   would upgrade the data in NATS from version %d to %d.", upgrade.From, upgrade.To)
 	}
+	unconverted, err := meshaccess.Engine(m).Topology.UnconvertedEndpoints(ctx)
+	if err != nil {
+		return err
+	}
+	if unconverted > 0 {
+		say(c.out, "Store:   would move the waiting events of %s to queues.", quantity.Of(unconverted, "webhook endpoint"))
+	}
 	if needsStop {
 		state, err := outbox.Schema(c.s.Schema).State(ctx, c.conn)
 		if err != nil {
@@ -86,11 +93,11 @@ func (c *setupCall) planTables(ctx context.Context) (needsStop bool, err error) 
 }
 
 func (c *setupCall) planStreams(ctx context.Context, m *mesh.Mesh) error {
-	t, hooks, err := c.streams.resolve(ctx, m)
+	t, err := c.streams.resolve(ctx, m)
 	if err != nil {
 		return err
 	}
-	missing, differing, err := meshaccess.Engine(m).Topology.PlanStreams(ctx, t, hooks)
+	missing, differing, err := meshaccess.Engine(m).Topology.PlanStreams(ctx, t)
 	if err != nil {
 		return err
 	}

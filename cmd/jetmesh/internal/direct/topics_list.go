@@ -54,7 +54,7 @@ func topicListeners(ctx context.Context, m *mesh.Mesh, facts *subhealth.Facts) (
 		if !slices.Contains(e.Consumers, endpoints.TopicsConsumer) {
 			continue
 		}
-		l := subhealth.Listener{Endpoint: subhealth.Endpoint{ID: e.ID}, Name: e.Name, Subscription: endpoints.SubscriptionOf(e.ID), Queued: e.Queued(), EventTypes: e.Types}
+		l := subhealth.Listener{Endpoint: subhealth.Endpoint{ID: e.ID}, Name: e.Name, Subscription: endpoints.SubscriptionOf(e.ID), EventTypes: e.Types}
 		if states := facts.Endpoints[l.Subscription]; len(states) > 0 {
 			l.Endpoint = states[0]
 		}

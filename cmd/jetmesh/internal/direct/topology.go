@@ -17,7 +17,6 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsroles"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -32,38 +31,34 @@ func newTopology(s *settings.Settings) *cobra.Command {
 
 // streamFlags are the replicas and sizes of streams, which `setup`, `topology apply` and `recover` share.
 type streamFlags struct {
-	t      mesh.Topology
-	hooks  mesh.WebhookStreams
-	queues bool
-	total  int64
+	t     mesh.Topology
+	total int64
 }
 
 func (f *streamFlags) add(cmd *cobra.Command) {
 	settings.RegisterTopology(cmd.Flags(), &f.t)
 	cmd.Flags().Int64Var(&f.total, "total-bytes", 0, "size of all streams together, on one replica (default: each has its default size)")
-	cmd.Flags().BoolVar(&f.queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone")
-	cmd.Flags().Int64Var(&f.hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
-	cmd.Flags().Int64Var(&f.hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
-	cmd.Flags().Int64Var(&f.hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
+	cmd.Flags().Int64Var(&f.t.WebhookQueueBytes, "webhook-queue-bytes", 0, "size of all webhook queues together (default 512 MiB)")
+	cmd.Flags().Int64Var(&f.t.WebhookQueueDepth, "webhook-queue-depth", 0, "how many events one endpoint's queue holds (default 10000)")
+	cmd.Flags().Int64Var(&f.t.WebhookFailureBytes, "webhook-failure-bytes", 0, "size of the log of failed webhook requests (default 128 MiB)")
 	settings.CommandLineOnly(cmd, "total-bytes")
 }
 
 // check refuses --total-bytes beside another size. otherSizes says whether the command's own flags give one.
 func (f *streamFlags) check(otherSizes bool) error {
-	if f.total != 0 && (otherSizes || f.t.MaxBytes != 0 || f.t.MaxCommandBytes != 0 || f.hooks.QueueBytes != 0 || f.hooks.FailureBytes != 0) {
+	if f.total != 0 && (otherSizes || f.t.MaxBytes != 0 || f.t.MaxCommandBytes != 0 || f.t.WebhookQueueBytes != 0 || f.t.WebhookFailureBytes != 0) {
 		return settings.NewUsageError(errors.New("--total-bytes sets the size of every stream: leave out the other sizes"))
 	}
 	return nil
 }
 
 // resolve returns the settings of the streams, with --total-bytes divided among them.
-func (f *streamFlags) resolve(ctx context.Context, m *mesh.Mesh) (t mesh.Topology, hooks mesh.WebhookStreams, err error) {
-	t, hooks = f.t, f.hooks
-	hooks.NoNewQueues = !f.queues
+func (f *streamFlags) resolve(ctx context.Context, m *mesh.Mesh) (t mesh.Topology, err error) {
+	t = f.t
 	if f.total != 0 {
-		err = divide(ctx, m, f.total, &t, &hooks)
+		err = divide(ctx, m, f.total, &t)
 	}
-	return t, hooks, err
+	return t, err
 }
 
 func newTopologyApply(s *settings.Settings) *cobra.Command {
@@ -117,12 +112,7 @@ Relays and handlers only check that the streams exist.`,
 
 // apply creates the missing streams, and replicates those that were given no number. With change, it also alters the existing ones.
 func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, sizes map[string]int64) (states []mesh.StreamState, err error) {
-	if !f.queues && (f.hooks.QueueBytes != 0 || f.hooks.QueueDepth != 0) {
-		if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
-			return nil, settings.NewUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
-		}
-	}
-	t, hooks, err := f.resolve(ctx, m)
+	t, err := f.resolve(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -140,11 +130,6 @@ func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, size
 	var replicated []mesh.StreamState
 	if t.Replicas == 0 {
 		replicated, err = meshaccess.Engine(m).Topology.Replicate(ctx)
-	}
-	if err == nil {
-		var optional []mesh.StreamState
-		optional, err = m.ApplyWebhookStreams(ctx, hooks)
-		states = append(states, optional...)
 	}
 	return mergeStates(states, replicated), err
 }
@@ -176,8 +161,8 @@ func printStream(w io.Writer, st mesh.StreamState) {
 	}
 }
 
-// divide sets the sizes in t and hooks to shares of total.
-func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology, hooks *mesh.WebhookStreams) error {
+// divide sets the sizes in t to shares of total.
+func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err
 	}
@@ -185,14 +170,15 @@ func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology, ho
 	if err != nil {
 		return err
 	}
-	sizes, hookSizes, err := topology.Divide(total, limits.MaxStreamBytes)
+	sizes, err := topology.Divide(total, limits.MaxStreamBytes)
 	if field, wrong := errors.AsType[*mesh.FieldError](err); wrong {
 		return settings.NewUsageError(errors.New("--total-bytes " + field.Reason))
 	}
 	t.MaxBytes = sizes.MaxBytes
 	t.MaxDeadBytes = sizes.MaxDeadBytes
 	t.MaxLedger = sizes.MaxLedger
-	hooks.QueueBytes, hooks.FailureBytes = hookSizes.QueueBytes, hookSizes.FailureBytes
+	t.WebhookQueueBytes = sizes.WebhookQueueBytes
+	t.WebhookFailureBytes = sizes.WebhookFailureBytes
 	return err
 }
 

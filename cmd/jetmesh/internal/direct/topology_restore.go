@@ -12,13 +12,11 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // restoreFlags are the flags that `topology restore` and `recover` share.
@@ -42,23 +40,19 @@ func (f *restoreFlags) open(cmd *cobra.Command, s *settings.Settings, op outbox.
 	return copies, nil
 }
 
-// restore brings back what NATS has lost. If it must create the stream of webhook queues, that gets the sizes in hooks.
-func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, hooks mesh.WebhookStreams, report func(backup.Restored)) error {
+// restore brings back what NATS has lost.
+func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, report func(backup.Restored)) error {
 	copies, err := f.open(cmd, s, op)
 	if err != nil {
 		return err
 	}
-	err = auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "restoreTopology"}, func() error { return copies.Restore(ctx, f.partial, report) })
-	if err != nil {
-		return err
-	}
-	return restoreQueues(ctx, op.Mesh, hooks)
+	return auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "restoreTopology"}, func() error { return copies.Restore(ctx, f.partial, report) })
 }
 
 // restoreWithPauses is restore for a command that does not know the streams' sizes, and so must not create the pauses'
 // bucket.
 func (f *restoreFlags) restoreWithPauses(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, report func(backup.Restored)) ([]backup.Pause, error) {
-	entries := func() error { return f.restore(ctx, cmd, s, op, mesh.WebhookStreams{}, report) }
+	entries := func() error { return f.restore(ctx, cmd, s, op, report) }
 	copies, err := f.open(cmd, s, op)
 	if err != nil {
 		return nil, err
@@ -135,23 +129,6 @@ admin server's --backup-key, which has encrypted the secrets.`,
 	}
 	flags.add(cmd)
 	return withReason(cmd)
-}
-
-// restoreQueues creates the webhook queue stream if a restored endpoint uses it. A plain `topology apply` does not
-// create that stream.
-func restoreQueues(ctx context.Context, m *mesh.Mesh, hooks mesh.WebhookStreams) error {
-	list, err := endpoints.NewRegistry(m).Current(ctx)
-	if err != nil || !slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
-		return err
-	}
-	if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err != nil || has {
-		return err
-	}
-	states, err := m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{QueueBytes: hooks.QueueBytes, QueueDepth: hooks.QueueDepth})
-	if err == nil && states[0].State == mesh.StreamSkipped {
-		return fmt.Errorf("webhook endpoints need the stream %s, which `jetmesh topology apply --webhook-queues` makes: %s", states[0].Stream, states[0].Note)
-	}
-	return err
 }
 
 // printReplayCommands prints the commands that resend the lost webhooks of the restored endpoints.

@@ -154,11 +154,11 @@ func listHealth(c *adminCall) error {
 		return c.ListWebhookEndpoints(withoutLink(ctx), client.ListWebhookEndpointsParams{})
 	})
 	if err != nil && !c.isOfTeam() {
-		fmt.Fprintln(c.cmd.ErrOrStderr(), "warning: webhook endpoints with queues are not listed:", operate.Printable(operate.AsProblem(err, false).Detail))
+		fmt.Fprintln(c.cmd.ErrOrStderr(), "warning: webhook endpoints are not listed:", operate.Printable(operate.AsProblem(err, false).Detail))
 	}
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
-		if e.Queued && !slices.ContainsFunc(answer.Value.Items, func(s client.Subscription) bool { return s.Name == e.Subscription && s.Exists }) {
+		if e.Queued {
 			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindTap, Exists: true, Health: e.Health,
 				Counts: e.Counts, States: statesOfEndpoint(&e), EventTypes: []string{typesCell(&e).Terminal}})
 		}

@@ -135,10 +135,8 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	switch waiting := quantity.Grouped(e.Waiting, "event"); {
 	case e.WaitingUnknown:
 		t.Field("waiting", "unknown")
-	case e.Queued:
+	case e.Queued, e.Waiting > 0:
 		t.Field("waiting", waiting)
-	case e.Waiting > 0:
-		t.Field("waiting", waiting+", before its filters")
 	}
 	t.Field(t.Text(operate.DualText{Terminal: "name in logs", Piped: "subscription"}), e.Subscription)
 	if e.Configured {

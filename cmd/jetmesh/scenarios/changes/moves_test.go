@@ -266,8 +266,6 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	refund := command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "1", IdempotencyKey: "refund-1", Payload: []byte(`{}`)}
 	direct, err := commands().Enqueue(t.Context(), refund)
 	c.Check(err)
-	_, err = c.Admin.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
-	c.Check(err)
 	c.Check(hookqueue.Of(c.Admin).Enqueue(t.Context(), "hook_a", meshtest.Event("mail"), ""))
 	var written command.Enqueued
 	refund.IdempotencyKey = "refund-2"

@@ -36,6 +36,8 @@ func TestUpgradeFrom08(t *testing.T) {
 	t.Parallel()
 	last, this := buildEarlier(t, "0.8", "depot", "service"), buildThis(t, "depot", "service")
 	t.Run("all that it has stored opens and finishes once", func(t *testing.T) { testStoredWork(t, last, this) })
+	t.Run("endpoints with durables", func(t *testing.T) { t.Parallel(); testStoredEndpoints(t, last, this, false) })
+	t.Run("endpoints that were moving to queues", func(t *testing.T) { t.Parallel(); testStoredEndpoints(t, last, this, true) })
 	t.Run("a team that comes late", func(t *testing.T) { testUpgradeOfATeamThatComesLate(t, last, this) })
 }
 

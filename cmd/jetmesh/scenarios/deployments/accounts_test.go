@@ -109,7 +109,7 @@ func TestApplyCreatesNothingWithoutRoomAndNamesASizeThatFits(t *testing.T) {
 				t.Fatalf("got %d streams after the refusal, want none", n)
 			}
 			total := regexp.MustCompile(`--total-bytes \d+`).FindString(refusal)[len("--total-bytes "):]
-			c.expect(t, exitOK, "created MESH_HOOKS created MESH_WEBHOOK_FAILURES", "topology", "apply", "--total-bytes", total, "--webhook-queues")
+			c.expect(t, exitOK, "created MESH_HOOKS created MESH_WEBHOOK_FAILURES", "topology", "apply", "--total-bytes", total)
 			c.expect(t, exitOK, "exists MESH_HOOKS exists MESH_WEBHOOK_FAILURES", "topology", "apply", "--total-bytes", total)
 			c.expect(t, exitOK, "stored of the account's 1", "doctor", "--database-url=", "-o", "json")
 			if name == "tiers" {

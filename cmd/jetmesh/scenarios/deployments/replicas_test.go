@@ -76,7 +76,7 @@ func startOrders(env *meshtest.Env) (stop func()) {
 func TestSetupOnAClusterOutlivesTheLossOfAServer(t *testing.T) {
 	t.Parallel()
 	cluster, c, env := clusterOfThree(t)
-	c.expect(t, exitOK, "Streams: 14 created", "setup", databaseFlag(env))
+	c.expect(t, exitOK, "Streams: 15 created", "setup", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 3)
 	startOrders(env)
 	cluster.AwaitCurrent()
@@ -95,8 +95,8 @@ func TestSetupReplicatesStreamsThatWereGivenNoNumber(t *testing.T) {
 	env.AwaitStatus(waiting, outbox.StatusDispatching)
 	stop()
 
-	c.expect(t, exitFailure, "fewer than three replicas of 14 streams", "doctor", "--strict", "--database-url=")
-	c.expect(t, exitOK, "would give 14 streams three replicas", "setup", "--dry-run", databaseFlag(env))
+	c.expect(t, exitFailure, "fewer than three replicas of 15 streams", "doctor", "--strict", "--database-url=")
+	c.expect(t, exitOK, "would give 15 streams three replicas", "setup", "--dry-run", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 1)
 	c.expect(t, exitOK, "Streams: 0 created, 14 changed", "setup", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 3)
@@ -108,7 +108,7 @@ func TestSetupReplicatesStreamsThatWereGivenNoNumber(t *testing.T) {
 	meshtest.Await(t, "each replica to catch up", func() bool {
 		var out output
 		runHere(t.Context(), t, []string{"doctor", "--all", "--database-url=", "--nats-url", cluster.URL()}, &out, &out)
-		return strings.Contains(out.String(), "14 streams are replicated") && cluster.Behind(t.Context()) == ""
+		return strings.Contains(out.String(), "15 streams are replicated") && cluster.Behind(t.Context()) == ""
 	})
 
 	cluster.StreamLeader("MESH_EVENTS").Kill()
@@ -122,11 +122,11 @@ func TestOneReplicaStaysOnceItWasGiven(t *testing.T) {
 	createAsOldRelease(t, c)
 	requireOne := func() {
 		t.Helper()
-		c.expect(t, exitOK, "0 created, 14 unchanged", "setup", databaseFlag(env))
+		c.expect(t, exitOK, "0 created, 15 unchanged", "setup", databaseFlag(env))
 		requireReplicas(t, env.NewMesh(), 1)
-		c.expect(t, exitOK, "one replica of 14 streams", "doctor", "--all", "--database-url=")
+		c.expect(t, exitOK, "one replica of 15 streams", "doctor", "--all", "--database-url=")
 	}
-	c.expect(t, exitOK, "14 unchanged", "setup", "--replicas=1", databaseFlag(env))
+	c.expect(t, exitOK, "15 unchanged", "setup", "--replicas=1", databaseFlag(env))
 	requireOne()
 	c.expect(t, exitOK, "num_replicas from 1 to 3", "topology", "apply", "--change", "--replicas=3")
 	c.expect(t, exitOK, "num_replicas from 3 to 1", "topology", "apply", "--change", "--replicas=1")
@@ -196,7 +196,7 @@ func TestStreamsOfTwoServersKeepOneReplicaAndSayWhy(t *testing.T) {
 	})
 	c := companyNATS{login: func(mesh.Role) (string, string) { return servers[0].ClientURL(), "" }}
 	createAsOldRelease(t, c)
-	c.expect(t, exitOK, "14 streams lack replicas, so the loss of one server can stop all events: each replica needs a server", "topology", "apply")
+	c.expect(t, exitOK, "15 streams lack replicas, so the loss of one server can stop all events: each replica needs a server", "topology", "apply")
 	requireReplicas(t, c.mesh(t, mesh.RoleAdmin, mesh.Config{}), 1)
 }
 

@@ -104,10 +104,10 @@ func TestDoctorAndReadyzTellOfLostServers(t *testing.T) {
 			return len(findings) == 1 && findings[0].Level == level && strings.Contains(findings[0].Found, found)
 		})
 	}
-	awaitDoctor(doctor.OK, "13 streams")
+	awaitDoctor(doctor.OK, "15 streams")
 
 	cluster.All[1].Kill()
-	awaitDoctor(doctor.Warning, "server nats-2 is down or unreachable: a replica is missing for 13 streams")
+	awaitDoctor(doctor.Warning, "server nats-2 is down or unreachable: a replica is missing for 15 streams")
 	serve.Await("/readyz", 200, "ready")
 
 	cluster.All[2].Kill()

@@ -6,7 +6,7 @@ import (
 )
 
 // floodCases are those of the page. `make flood` has more.
-var floodCases = []string{"written", "published", "ordered", "hundred", "many", "webhooks", "queues", "hang-many", "hang-five", "hang-five-ordered-tx"}
+var floodCases = []string{"written", "published", "ordered", "hundred", "many", "webhooks", "hang-many", "hang-five", "hang-five-ordered-tx"}
 
 // A floodRun is what the program flood prints for one order of delivery.
 type floodRun struct {

@@ -29,7 +29,7 @@ type scenario struct {
 
 	tenants                                  int // that share the flood; default 1
 	published, twoOutboxes, batches, ordered bool
-	webhooks, queues                         bool
+	webhooks                                 bool
 
 	hanging, hangingEvents int // tenants whose calls hang, and the events that they have together
 	transactional          bool
@@ -48,7 +48,6 @@ var scenarios = slices.Concat([]scenario{
 	{Name: "hundred", Title: "100 tenants", tenants: 100},
 	{Name: "many", Title: "10,000 tenants", tenants: 10_000},
 	{Name: "webhooks", Title: "Webhooks", webhooks: true},
-	{Name: "queues", Title: "Webhooks with queues", webhooks: true, queues: true},
 }, hangingScenarios(), poolScenarios)
 
 func hangingScenarios() (list []scenario) {
@@ -79,7 +78,7 @@ func main() {
 	length := flag.Duration("length", 10*time.Second, "how long the quiet tenants write")
 	roundTrip := flag.Duration("round-trip", 0, "delay that a proxy adds to each round trip to NATS")
 	timeout := flag.Duration("timeout", 5*time.Second, "the Timeout of hanging calls")
-	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues, "+
+	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, "+
 		"and of hang, hang-many, hang-five, each also with -ordered, -tx or -ordered-tx; hanging is all of the latter; also pool-hang, pool-slow")
 	output := flag.String("o", "table", "table or json")
 	flag.Parse()

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -82,20 +79,11 @@ func (r *run) startWebhooks(ctx context.Context, m *mesh.Mesh) error {
 		}
 	}))
 	context.AfterFunc(ctx, receiver.Close)
-	if _, err := m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{NoNewQueues: !r.queues}); err != nil {
-		return err
-	}
 	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: m.Conn(), Mesh: meshConfig, Client: webhook.ClientConfig{AllowPrivateNetworks: true}})
 	if err != nil {
 		return err
 	}
 	r.programs.Go(func() error { return runner.Run(ctx) })
-	for served := !r.queues; !served; {
-		_, served, err = hookqueue.Of(m).Runners(ctx)
-		if err := errors.Join(err, retry.Sleep(ctx, 100*time.Millisecond)); err != nil {
-			return err
-		}
-	}
 	tenants := []string{busyTenant(0)}
 	for n := range quietTenants {
 		tenants = append(tenants, quietTenant(n))

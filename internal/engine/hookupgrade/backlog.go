@@ -1,0 +1,203 @@
+package hookupgrade
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/mesh/event"
+)
+
+// copiedSuffix ends the id of each message that the conversion stores, so that a repeated run knows them.
+const copiedSuffix = "#converted"
+
+// spareBytes leaves the stream less than half full. Beyond that, all queues are cut short.
+func spareBytes(queues *jetstream.StreamInfo) int64 {
+	if queues.Config.MaxBytes <= 0 {
+		return math.MaxInt64
+	}
+	return queues.Config.MaxBytes/5*2 - int64(queues.State.Bytes)
+}
+
+// A queue is an endpoint's queue while it is filled.
+type queue struct {
+	js      *natsconn.JS
+	stream  jetstream.Stream
+	subject string
+	copied  map[string]bool // by message id
+	routed  []uint64        // the sequences of the newer events, if the endpoint was moving to its queue
+}
+
+func (c *Conversion) openQueue(ctx context.Context, name string) (*queue, error) {
+	names := hookstream.Of(c.bus.Names)
+	stream, err := c.bus.Open(ctx, names.Queues())
+	if err != nil {
+		return nil, err
+	}
+	q := &queue{js: c.bus.JS, stream: stream, subject: names.QueueSubject(name), copied: map[string]bool{}}
+	return q, streamread.Source{JS: q.js, Stream: names.Queues(), Subject: q.subject, HeadersOnly: true}.All(ctx, func(msg *streamread.Message) bool {
+		if id := msg.Header.Get(jetstream.MsgIDHeader); strings.HasSuffix(id, copiedSuffix) {
+			q.copied[id] = true
+		} else {
+			q.routed = append(q.routed, msg.Seq)
+		}
+		return true
+	})
+}
+
+// hasRoom keeps one place free, which [queue.moveRoutedBack] needs.
+func (q *queue) hasRoom() bool {
+	depth := q.stream.CachedInfo().Config.MaxMsgsPerSubject
+	return depth <= 0 || int64(len(q.copied)+len(q.routed)) < depth-1
+}
+
+func (q *queue) add(ctx context.Context, msg *nats.Msg) error {
+	id := msg.Header.Get(jetstream.MsgIDHeader)
+	if q.copied[id] {
+		return nil
+	}
+	q.copied[id] = true
+	err := q.js.PublishWithRetry(ctx, msg)
+	if natsconn.IsStreamFull(err) {
+		return fmt.Errorf("%w; raise --webhook-queue-depth or --webhook-queue-bytes with `jetmesh topology apply --change`, and try again", err)
+	}
+	return err
+}
+
+// moveRoutedBack puts the newer events behind the copied ones.
+func (q *queue) moveRoutedBack(ctx context.Context) error {
+	for _, seq := range q.routed {
+		msg, err := q.stream.GetMsg(ctx, seq)
+		if err != nil {
+			return err
+		}
+		msg.Header.Set(jetstream.MsgIDHeader, fmt.Sprint(msg.Header.Get(jetstream.MsgIDHeader), "#moved", copiedSuffix))
+		if err := q.add(ctx, &nats.Msg{Subject: q.subject, Header: msg.Header, Data: msg.Data}); err != nil {
+			return err
+		}
+		if err := q.stream.DeleteMsg(ctx, seq); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyBacklog gives the queue all that the tap has yet to send.
+func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error {
+	q, err := c.openQueue(ctx, e.queue())
+	if err != nil {
+		return err
+	}
+	// Replays come first, because no gap could bring them back.
+	err = c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+		if !t.awaits(msg.Seq) || !e.passes(ev) {
+			return true, nil
+		}
+		c.spareBytes.Add(-int64(len(msg.Data)))
+		return true, q.add(ctx, ev.Message(q.subject, wire.QueuedID(ev.ID, t.name, fmt.Sprint("#", msg.Seq, copiedSuffix))))
+	})
+	if err != nil {
+		return err
+	}
+	missed, err := c.trimmed(ctx, e, t)
+	if err != nil {
+		return err
+	}
+	for _, consumer := range e.Consumers {
+		err := c.eachEvent(ctx, t, c.bus.Names.ConsumerFilter(consumer), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+			if !msg.Time.Before(e.QueuedAt) {
+				return false, nil
+			}
+			id := wire.QueuedID(ev.ID, t.name, copiedSuffix)
+			if msg.Time.Before(e.CreatedAt) || !t.awaits(msg.Seq) || !e.passes(ev) || q.copied[id] {
+				return true, nil
+			}
+			queued := ev.Message(q.subject, id)
+			if !q.hasRoom() || c.spareBytes.Add(-int64(queued.Size())) < 0 {
+				missed = append(missed, gap{Consumer: consumer, Since: msg.Time, Until: e.QueuedAt})
+				return false, nil
+			}
+			return true, q.add(ctx, queued)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := c.storeGaps(ctx, t.name, missed); err != nil || !e.Ordered || len(q.copied) == 0 {
+		return err
+	}
+	return q.moveRoutedBack(ctx)
+}
+
+// A gap is a period whose events a queue gets from one outbox; see hookqueue.Gap.
+type gap struct {
+	Consumer string    `json:"consumer"`
+	Source   string    `json:"source"`
+	Since    time.Time `json:"since"`
+	Until    time.Time `json:"until"`
+	After    int64     `json:"after,omitempty"`
+	Refusals int       `json:"refusals,omitempty"`
+	Events   int       `json:"events,omitempty"`
+}
+
+// trimmed returns the tap's open gaps. Each ends at the next message that the stream has kept, which is copied.
+func (c *Conversion) trimmed(ctx context.Context, e *endpoint, t *tap) (list []gap, err error) {
+	if t.checkpoint == nil {
+		return nil, nil
+	}
+	for _, g := range t.checkpoint.Gaps {
+		for _, consumer := range g.Open {
+			ends := []time.Time{g.Until, e.QueuedAt}
+			kept, err := streamread.First(ctx, t.events, c.bus.Names.ConsumerFilter(consumer), g.To+1)
+			if err != nil {
+				return nil, err
+			}
+			if kept != nil {
+				ends = append(ends, kept.Time)
+			}
+			if until := slices.MinFunc(ends, time.Time.Compare); !until.Before(g.Since) {
+				list = append(list, gap{Consumer: consumer, Since: g.Since, Until: until})
+			}
+		}
+	}
+	return list, nil
+}
+
+// storeGaps stores each period for each outbox.
+func (c *Conversion) storeGaps(ctx context.Context, queue string, periods []gap) error {
+	if len(periods) == 0 {
+		return nil
+	}
+	outboxes, err := c.registry.OutcomeReaders(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = kv.Change(ctx, c.registry.Checkpoints.Bucket, floors.QueueGaps.Key(queue), func(stored *[]gap, _ bool) bool {
+		for _, g := range periods {
+			for _, o := range outboxes {
+				g.Source = o.Source
+				isStored := func(old gap) bool {
+					return old.Consumer == g.Consumer && old.Source == g.Source && old.Since.Equal(g.Since)
+				}
+				if !slices.ContainsFunc(*stored, isStored) {
+					*stored = append(*stored, g)
+				}
+			}
+		}
+		slices.SortStableFunc(*stored, func(a, b gap) int { return a.Since.Compare(b.Since) })
+		return true
+	})
+	return err
+}
