@@ -326,8 +326,9 @@ var entries = map[string][]string{
 	"mesh-admin":    {`^outbox-jobs \[\{`, `^erase-jobs \[\{`, `^idem\.`},
 }
 
-// movingFields change by themselves: the server that holds a job renews it, and an endpoint's short pause ends.
-var movingFields = regexp.MustCompile(`^jobs/.*\.updatedAt$|^webhook-endpoints/[^.]+\.(pausedUntil$|health\.)`)
+// movingFields change by themselves: the server that holds a job renews it, and an endpoint's short pause ends. Its
+// waiting events, which a durable called in flight, are pending in a queue.
+var movingFields = regexp.MustCompile(`^jobs/.*\.updatedAt$|^webhook-endpoints/[^.]+\.(pausedUntil$|health\.|counts\.(inFlight|pending)$)`)
 
 // Extend this test with each format that a later change converts.
 func testStoredWork(t *testing.T, last, this release) {
