@@ -59,7 +59,7 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 	t.Parallel()
 	m := natsMesh(t, natsd.Config{})
 	missing := m.VerifyTopology(t.Context(), mesh.Topology{})
-	if got := differing(missing); len(got) != 13 || got["MESH_EVENTS"] != "it does not exist" {
+	if got := differing(missing); len(got) != 15 || got["MESH_EVENTS"] != "it does not exist" {
 		t.Errorf("before: %v", missing)
 	}
 	topology := mesh.Topology{MaxBytes: 1 << 20, MaxDeadBytes: 2 << 20, MaxLedger: 3 << 20, DedupeWindow: 5 * time.Minute}
@@ -323,6 +323,8 @@ func TestAllStreamsThatDifferAreNamedAtOnce(t *testing.T) {
 		"MESH_NOTIFICATIONS":    "num_replicas is 1, want 3",
 		"KV_mesh-webhooks":      "num_replicas is 1, want 3; max_bytes is 67108864, want 1048576",
 		"MESH_WEBHOOK_ATTEMPTS": "num_replicas is 1, want 3; max_bytes is 67108864, want 1048576",
+		"MESH_HOOKS":            "num_replicas is 1, want 3",
+		"MESH_WEBHOOK_FAILURES": "num_replicas is 1, want 3",
 	}
 	if diff := cmp.Diff(want, differing(m.VerifyTopology(t.Context(), other))); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)

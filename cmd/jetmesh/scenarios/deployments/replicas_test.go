@@ -46,7 +46,7 @@ func requireReplicas(t *testing.T, m *mesh.Mesh, want int, except ...string) {
 	meshtest.Await(t, "the streams to answer", func() bool {
 		var err error
 		streams, err = m.Streams(t.Context())
-		return err == nil && len(streams) >= 13
+		return err == nil && len(streams) >= 15
 	})
 	for _, s := range streams {
 		if s.Config.Replicas != want && !slices.Contains(except, s.Config.Name) {
@@ -98,7 +98,7 @@ func TestSetupReplicatesStreamsThatWereGivenNoNumber(t *testing.T) {
 	c.expect(t, exitFailure, "fewer than three replicas of 15 streams", "doctor", "--strict", "--database-url=")
 	c.expect(t, exitOK, "would give 15 streams three replicas", "setup", "--dry-run", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 1)
-	c.expect(t, exitOK, "Streams: 0 created, 14 changed", "setup", databaseFlag(env))
+	c.expect(t, exitOK, "Streams: 0 created, 15 changed", "setup", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 3)
 	asksForOne := c.mesh(t, mesh.RoleHandler, mesh.Config{Topology: mesh.Topology{Replicas: 1}})
 	if err := meshaccess.Engine(asksForOne).Topology.VerifyAtStartup(t.Context()); err != nil {
