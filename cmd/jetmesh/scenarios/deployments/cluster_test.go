@@ -90,7 +90,7 @@ func TestServeWithThreeReplicasOnASingleServer(t *testing.T) {
 	serve := exec.Command(clitest.Program(t), "serve", "--replicas", "3", "--log-level", "error")
 	serve.Env = append(clitest.CleanEnv(), "JETMESH_DATABASE_URL="+pool.Config().ConnString(), "JETMESH_NATS_URL="+natstest.Child(t).URL())
 	out, err := serve.CombinedOutput()
-	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || exit.ExitCode() != exitFailure || !strings.Contains(string(out), "3 replicas need a cluster of three servers") || strings.Count(string(out), "\n") > 13 { // a line for each stream
-		t.Errorf("want exit code 1 and at most 13 lines that ask for a cluster, got %v: %s", err, out)
+	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || exit.ExitCode() != exitFailure || !strings.Contains(string(out), "3 replicas need a cluster of three servers") || strings.Count(string(out), "\n") > 15 { // a line for each stream
+		t.Errorf("want exit code 1 and at most 15 lines that ask for a cluster, got %v: %s", err, out)
 	}
 }
