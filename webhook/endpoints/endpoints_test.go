@@ -179,7 +179,7 @@ func TestGoneEndpointIsDisabledAndItsAttemptsAreListed(t *testing.T) {
 		t.Helper()
 		meshtest.Await(t, "the metrics", func() bool { return maps.Equal(promtest.Gather(t, f.metrics), want) })
 	}
-	await(map[string]float64{alert: 1})
+	meshtest.Await(t, "the alert", func() bool { return promtest.Gather(t, f.metrics)[alert] == 1 })
 	stop()
 	await(map[string]float64{})
 	f.run()

@@ -137,6 +137,12 @@ func testStoredEndpoints(t *testing.T, last, this release, moving bool) {
 	d.stop(server)
 
 	d.run(this, d.env, exitOK, "would move the waiting events of 5 webhook endpoints", "setup", "--dry-run")
+	if moving { // the streams exist, so only the version in NATS holds the queues back
+		d.jetmesh(this, "migrate", "up")
+		early := d.serve(this, "webhook")
+		d.awaitLine(early, "has stored endpoints without a queue")
+		d.stop(early)
+	}
 	for range 2 {
 		d.jetmesh(this, "setup", "--webhook-queue-depth", "50")
 	}
