@@ -29,6 +29,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	if r := s.ask("POST", base+"/webhook-endpoints/"+decode[client.WebhookEndpoint](t, made.body).Id+"/disable", `{"reason":"they asked for it"}`); r.status != 200 {
 		t.Fatalf("got %v; want status 200", r)
 	}
+	runEndpoints(t, env)
 	down := func(d mesh.Delivery[[]byte]) error {
 		return fmt.Errorf("order %s: no route to 10.0.0.%d", d.AggregateID, len(d.AggregateID))
 	}

@@ -412,7 +412,10 @@ func TestWebhookQueuesThatCannotBeReadAreNamed(t *testing.T) {
 			return nil
 		})
 		time.Sleep(time.Minute)
-		o.expectFirst("role webhook keeps failing", "MESH_HOOKS", "jetmesh topology apply")
+		o.expectFirst("MESH_HOOKS", "jetmesh topology apply")
+		if causes := fmt.Sprint(look[client.Overview](o, "/overview").Causes); !strings.Contains(causes, "role webhook keeps failing") {
+			t.Errorf("no problem names the process: %s", causes)
+		}
 	})
 }
 

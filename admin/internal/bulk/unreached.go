@@ -209,10 +209,8 @@ func (u *unreached) noteTaps(ctx context.Context) (notes []string) {
 	selected := func(consumer string) bool { return u.consumers[consumer] }
 	types := u.publishedTypes(selected)
 	var names []string
-	ofEndpoint := map[string]bool{}
 	for i := range u.snap.Endpoints {
 		e := &u.snap.Endpoints[i]
-		ofEndpoint[e.Subscription] = true
 		takes := func(eventType string) bool { return webhook.MatchesType(e.EventTypes, eventType) }
 		byTopic := slices.Contains(e.Consumers, endpoints.TopicsConsumer) && slices.ContainsFunc(types, takes)
 		byConsumer := slices.ContainsFunc(e.Consumers, func(consumer string) bool { return selected(consumer) && consumer != e.Owner })
@@ -226,7 +224,7 @@ func (u *unreached) noteTaps(ctx context.Context) (notes []string) {
 	}
 	for i := range u.snap.Subscriptions {
 		sub := &u.snap.Subscriptions[i]
-		if sub.Kind != mesh.KindTap || !sub.Exists() || ofEndpoint[sub.Name] {
+		if sub.Kind != mesh.KindTap || !sub.Exists() || endpoints.IsRouter(sub) {
 			continue
 		}
 		mayName := actor.May(access.ViewSubscriptions)
