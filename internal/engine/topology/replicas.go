@@ -71,7 +71,7 @@ func (m *Manager) newReplicas(ctx context.Context, t meshtype.Topology) (int, er
 	if t.Replicas != 0 {
 		return t.Replicas, nil
 	}
-	for _, cfg := range requiredStreams(t, m.bus.Names) {
+	for _, cfg := range m.streamsOfUser(ctx, t) {
 		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		if err == nil {
 			return s.CachedInfo().Config.Replicas, nil

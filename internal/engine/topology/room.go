@@ -72,7 +72,7 @@ func (m *Manager) roomFor(ctx context.Context, account *jetstream.AccountInfo, t
 	var streams int
 	var needed int64
 	asked := requiredStreams(t, m.bus.Names)
-	for i, cfg := range requiredStreams(m.sizesToCreate(ctx, t), m.bus.Names) {
+	for i, cfg := range m.streamsOfUser(ctx, m.sizesToCreate(ctx, t)) {
 		if _, err := m.bus.JS.Stream(ctx, cfg.Name); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			continue
 		}

@@ -69,7 +69,7 @@ func (m *Manager) PlanStreams(ctx context.Context, t meshtype.Topology) (missing
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, nil, err
 	}
-	for _, want := range requiredStreams(t, m.bus.Names) {
+	for _, want := range m.streamsOfUser(ctx, t) {
 		s, err := m.bus.JS.Stream(ctx, want.Name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			missing = append(missing, want.Name)
