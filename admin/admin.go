@@ -196,7 +196,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	s, taps := a.Service, hooktaps.NewReconciler(a.deps, a.log)
 	parts := slices.Concat(a.loops, a.server.Loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
-		a.watchDeaths, taps.Run, taps.RefillQueues, a.reconcile,
+		a.watchDeaths, taps.Run, taps.WatchQueues, a.reconcile,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -5134,7 +5134,7 @@ components:
         updatedBy: {type: string}
         pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
         lostSince: {type: string, format: date-time, description: 'events from this time may have been purged before they were sent; an operator clears it by enabling the enabled endpoint'}
-        unorderedSince: {type: string, format: date-time, description: 'a refill sent the events from this time out of order; an operator clears it by enabling the enabled endpoint'}
+        purgeAt: {type: string, format: date-time, description: 'when an outbox begins to purge events that still wait; set in the last quarter of its retention'}
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}

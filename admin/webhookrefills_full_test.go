@@ -4,16 +4,19 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
 )
 
 func ignoreEvent(context.Context, mesh.Delivery[[]byte]) error { return nil }
@@ -37,7 +40,8 @@ func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 	runEndpoints(t, env)
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
 	row := env.AwaitStatus(writeFor(env, "globex"), outbox.StatusDispatched)
-	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set created_at = now() - interval '2 h', published_at = now() - interval '2 h', settled_at = now() - interval '2 h'`); err != nil {
+	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set created_at = now() - interval '2 h', published_at = now() - interval '2 h', settled_at = now() - interval '2 h';
+		update mesh.meta set purged_written = jsonb_build_object('orders', now() - interval '150 min')`); err != nil {
 		t.Fatal(err)
 	}
 	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
@@ -82,9 +86,9 @@ func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 	}
 }
 
-func TestRefillNamesTheOrderThatItBreaks(t *testing.T) {
+func TestRefillEndsOnTheNewestEvent(t *testing.T) {
 	t.Parallel()
-	for name, queued := range map[string]bool{"trimmed stream": false, "full queue": true} {
+	for name, full := range map[string]bool{"trimmed stream": false, "full queue": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			env := meshtest.New(t)
@@ -92,39 +96,52 @@ func TestRefillNamesTheOrderThatItBreaks(t *testing.T) {
 			env.Relay(outbox.RelayConfig{})
 			env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
 			c, m := newCustomer(t), s.admin.Service.Mesh
-			if queued {
-				runQueues(t, env, m, 2)
-			}
-			var paths []string
-			for _, settings := range []string{`,"ordered":true,"allTenants":true`, `,"ordered":true,"tenant":"globex"`, `,"allTenants":true`} {
-				path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(settings), 201).Id
-				as[client.WebhookEndpoint](s, s.token, "POST", path+"/disable", "", 200)
-				paths = append(paths, path)
-			}
+			e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+			s.stop() // so that a newer event overtakes the refill
 			var ids []string
-			for range 3 {
-				ids = append(ids, env.AwaitStatus(writeFor(env, "acme"), outbox.StatusDispatched).ID)
-			}
-			if queued {
-				meshtest.Await(t, "two full queues", func() bool { gaps, _ := hookqueue.Of(m).Gaps(t.Context()); return len(gaps) == 2 })
+			if full {
+				_, err := s.admin.Service.EndpointStates.Disable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
+				runQueues(t, env, m, 2)
+				ids = writeOrders(env, 5)
+				meshtest.Await(t, "a full queue", func() bool { gaps, _ := hookqueue.Of(m).Gaps(t.Context()); return len(gaps) == 1 })
+				_, err2 := s.admin.Service.EndpointStates.Enable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
+				if err := errors.Join(err, err2); err != nil {
+					t.Fatal(err)
+				}
 			} else {
+				ids = writeOrders(env, 3)
 				trim(t, m, "orders")
 				runEndpoints(t, env)
 			}
-			for _, path := range paths {
-				as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
-			}
-			s.admin.LookAtEndpoints(t.Context())
-			c.await(t, 2, ids...)
-			for i, path := range paths {
-				e := as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200)
-				if e.UnorderedSince.IsZero() == (i == 0) || !e.LostSince.IsZero() {
-					t.Fatalf("endpoint %d: unordered since %s, lost since %s; want only the first unordered, and no loss", i, e.UnorderedSince, e.LostSince)
-				}
-				if i == 0 {
-					awaitEndpointCause(s, e.Id, "out of order")
-				}
-			}
+			// The last event is written well after the gap, which then cannot have it.
+			gapEnd := time.Now().Add(2*time.Second + 2*clockskew.Servers)
+			meshtest.Await(t, "the gap to end", func() bool { return time.Now().After(gapEnd) })
+			ids = append(ids, writeOrders(env, 1)...)
+			c.await(t, 1, ids[len(ids)-1])
+
+			serve(t, env)
+			c.await(t, 1, ids...)
+			meshtest.Await(t, "the endpoint to end on the newest event", func() bool {
+				backlogs, err := hookqueue.Of(m).Backlogs(t.Context())
+				got := c.received()
+				return err == nil && len(backlogs) == 0 && got[len(got)-1] == ids[len(ids)-1]
+			})
 		})
 	}
+}
+
+// writeOrders writes events of one aggregate, and waits until the relay has no more reason to send them.
+func writeOrders(env *meshtest.Env, n int) (ids []string) {
+	for range n {
+		e := meshtest.Event("orders")
+		e.AggregateID = "1"
+		ids = append(ids, env.AwaitStatus(env.Write(e)[0].Row.ID, outbox.StatusDispatched).ID)
+	}
+	return ids
+}
+
+func (c *customer) received() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.got)
 }

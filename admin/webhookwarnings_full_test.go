@@ -43,17 +43,20 @@ func answeringEndpoint(t *testing.T, status int) (env *meshtest.Env, s *server, 
 func TestAutomaticDisableKeepsTheReportsOfARefill(t *testing.T) {
 	t.Parallel()
 	env, s, e, _ := answeringEndpoint(t, http.StatusGone)
-	if _, err := webhook.NewStates(s.admin.Service.Mesh).NoteRefill(t.Context(), e.Subscription, endpoints.StateKey, time.Now(), time.Now()); err != nil {
+	if _, err := webhook.NewStates(s.admin.Service.Mesh).NoteLost(t.Context(), e.Subscription, endpoints.StateKey, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.admin.Service.EndpointStates.NotePurge(t.Context(), e.Subscription, endpoints.StateKey, "another outbox", time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	env.Write(about("orders", "O-1"))
 	awaitEndpointCause(s, e.Id, "is disabled")
 	e = as[client.WebhookEndpoint](s, s.token, "GET", "/webhook-endpoints/"+e.Id, "", 200)
-	if e.LostSince.IsZero() || e.UnorderedSince.IsZero() {
-		t.Fatalf("lost since %s, unordered since %s; want both kept", e.LostSince, e.UnorderedSince)
+	if e.LostSince.IsZero() || e.PurgeAt.IsZero() {
+		t.Fatalf("lost since %s, purge at %s; want both kept", e.LostSince, e.PurgeAt)
 	}
 	awaitEndpointCause(s, e.Id, "may have lost")
-	awaitEndpointCause(s, e.Id, "out of order")
+	awaitEndpointCause(s, e.Id, "purges from")
 }
 
 func TestRepeatedEndpointAndRemainingPauseAreWarnedOf(t *testing.T) {

@@ -30,9 +30,13 @@ type State struct {
 	FailedFor time.Duration `json:"failedForNs,omitempty"`
 	CountedAt time.Time     `json:"countedAt,omitzero"` // when FailedFor was last updated; zero means FailingSince
 
-	// An admin server sets these when it refills the endpoint. Only [States.Enable] of an enabled endpoint clears them.
-	LostSince      time.Time `json:"lostSince,omitzero"`      // events from this time may have been purged before they were sent
-	UnorderedSince time.Time `json:"unorderedSince,omitzero"` // the endpoint is ordered, but got the events from this time after newer ones
+	// LostSince says that events from this time may have been purged before they were sent. An admin server sets it when it
+	// refills the endpoint. Only [States.Enable] of an enabled endpoint clears it.
+	LostSince time.Time `json:"lostSince,omitzero"`
+	// PurgeAt is when the outbox with the id PurgedBy begins to purge events that still wait. Its admin server sets both
+	// in the last quarter of the retention, and clears them.
+	PurgeAt  time.Time `json:"purgeAt,omitzero"`
+	PurgedBy string    `json:"purgedBy,omitempty"`
 
 	Unsent Unsent `json:"unsent,omitzero"`
 }
@@ -44,7 +48,7 @@ func (st *State) disabledByOperator() bool {
 // replace changes the state to next, but keeps the reports of missed events.
 func (st *State) replace(next State) {
 	next.LostSince = st.LostSince
-	next.UnorderedSince = st.UnorderedSince
+	next.PurgeAt, next.PurgedBy = st.PurgeAt, st.PurgedBy
 	next.Unsent = st.Unsent
 	*st = next
 }
@@ -122,7 +126,7 @@ func (s States) get(ctx context.Context, subscription, endpoint string) (st Stat
 }
 
 // Enable resumes deliveries to an endpoint. by names the operator who requests it. If the endpoint is already enabled,
-// Enable clears [State].LostSince and UnorderedSince, and accepts what is [Unsent].
+// Enable clears [State].LostSince, and accepts what is [Unsent].
 func (s States) Enable(ctx context.Context, subscription, endpoint, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Reason: reason, ChangedBy: by})
 }
@@ -145,38 +149,47 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 		}
 		overrules := to.disabledByOperator() && !st.disabledByOperator()
 		calm := st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now())
-		reported := !st.LostSince.IsZero() || !st.UnorderedSince.IsZero() || st.Unsent != st.Unsent.accepted()
+		reported := !st.LostSince.IsZero() || st.Unsent != st.Unsent.accepted()
 		dismisses := reported && !to.ByTenant && !to.Disabled && !st.Disabled
 		if !overrules && !dismisses && st.Disabled == to.Disabled && calm {
 			return false
 		}
+		st.replace(to)
 		if dismisses {
-			to.Unsent = st.Unsent.accepted()
-			*st = to
-		} else {
-			st.replace(to)
+			st.LostSince = time.Time{}
+			st.Unsent = st.Unsent.accepted()
 		}
 		st.ChangedAt = s.m.Now().UTC()
 		return true
 	})
 }
 
-// NoteRefill moves [State].LostSince and UnorderedSince back to the given times, and reports whether the state changed.
-// It ignores a zero time.
-func (s States) NoteRefill(ctx context.Context, subscription, endpoint string, lost, unordered time.Time) (changed bool, err error) {
-	moveBack := func(since *time.Time, to time.Time) {
-		if !to.IsZero() && (since.IsZero() || to.Before(*since)) {
-			*since = to.UTC()
-			changed = true
-		}
-	}
+// NoteLost moves [State].LostSince back to a time, and reports whether the state changed.
+func (s States) NoteLost(ctx context.Context, subscription, endpoint string, since time.Time) (changed bool, err error) {
 	_, err = s.change(ctx, subscription, endpoint, func(st *State) bool {
-		changed = false
-		moveBack(&st.LostSince, lost)
-		moveBack(&st.UnorderedSince, unordered)
+		changed = st.LostSince.IsZero() || since.Before(st.LostSince)
+		if changed {
+			st.LostSince = since.UTC()
+		}
 		return changed
 	})
 	return changed, err
+}
+
+// NotePurge sets [State].PurgeAt, unless another outbox purges sooner. A zero time ends the outbox's own warning.
+func (s States) NotePurge(ctx context.Context, subscription, endpoint, outbox string, at time.Time) error {
+	_, err := s.change(ctx, subscription, endpoint, func(st *State) bool {
+		switch {
+		case at.IsZero() && st.PurgedBy == outbox:
+			st.PurgeAt, st.PurgedBy = time.Time{}, ""
+		case !at.IsZero() && (st.PurgeAt.IsZero() || at.Before(st.PurgeAt)):
+			st.PurgeAt, st.PurgedBy = at.UTC(), outbox
+		default:
+			return false
+		}
+		return true
+	})
+	return err
 }
 
 // change applies fn to the state and stores the result, unless fn returns false. It retries after a conflict.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,8 @@ type Backup struct {
 	lost         atomic.Pointer[int] // the lost documents at the last sync; nil before the first
 	rekeyWarning sync.Once           // warns once about copies encrypted with another key
 	noKeyWarning sync.Once           // warns once about secrets that have no copy
+
+	webhooksLostAt atomic.Pointer[time.Time] // see WebhooksLostAt
 
 	syncingPauses slowlock.Mutex
 	syncedPauses  atomic.Pointer[string] // the digest of the pauses at the last sync; nil unless that succeeded
@@ -190,12 +193,19 @@ func sleepUntilChange(ctx context.Context, changed <-chan struct{}, d time.Durat
 // errors only at debug level, because other components report them.
 func (b *Backup) syncAll(ctx context.Context) (lost int, err error) {
 	var errs []error
+	lostWebhooks := false
 	for _, k := range kinds {
 		n, err := b.syncKind(ctx, k)
 		lost += n
+		lostWebhooks = lostWebhooks || n > 0 && slices.Contains(webhookKinds, k)
 		errs = append(errs, err)
 	}
 	err = errors.Join(errs...)
+	if lostWebhooks {
+		b.webhooksLostAt.CompareAndSwap(nil, new(time.Now()))
+	} else if err == nil {
+		b.webhooksLostAt.Store(nil)
+	}
 	if err == nil {
 		err = b.dropOwnKey(ctx)
 	}

@@ -25,6 +25,7 @@ type difference struct {
 	deleted      []deletion          // keys that were deleted in NATS, but have a copy or no tombstone
 	lost         []string            // keys that vanished from NATS without being deleted, and the outdated ones
 	outdated     map[string]outdated // keys whose latest change is only in Postgres
+	untold       []*row              // tombstones from a former store that this one has no notice of
 }
 
 // An outdated document has changed in Postgres since. That happens if NATS was restored to an earlier state, or was
@@ -100,10 +101,15 @@ func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
 		d.rolledBack = d.rolledBack || c.streamID == d.streamID && c.revision > d.lastRevision
 		switch {
 		case seen[key]:
-		case c.streamID == d.streamID && c.revision > 0 && c.revision <= d.lastRevision: // the key was deleted, and its delete marker has expired
+		case c.streamID == d.streamID && c.revision > 0 && c.revision <= d.lastRevision && !b.wouldHaveMarker(k, c): // the key was deleted, and its delete marker has expired
 			d.deleted = append(d.deleted, deletion{key, d.lastRevision, b.cfg.Mesh.Now()})
 		default:
 			d.lost = append(d.lost, key)
+		}
+	}
+	if slices.Contains(webhookKinds, k) {
+		if err := b.weighOtherOutboxes(ctx, k, d, copies, tombstones); err != nil {
+			return nil, err
 		}
 	}
 	d.lost = slices.AppendSeq(d.lost, maps.Keys(d.outdated))
@@ -131,6 +137,9 @@ func (b *Backup) syncKind(ctx context.Context, k *Kind) (lost int, err error) {
 		if err := b.resetRevisions(ctx, k, d.streamID, d.lastRevision); err != nil {
 			return 0, err
 		}
+	}
+	if err := b.tellRemovals(ctx, k, d.untold); err != nil {
+		return 0, err
 	}
 	lost = len(d.lost)
 	var errs []error // one bad document must not stop the others from being copied

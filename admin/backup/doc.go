@@ -11,6 +11,9 @@
 // There are two exceptions. If NATS was rolled back, a copy or tombstone that is later than the document wins. And token
 // revocations are written to Postgres first, so a token that is revoked there is also revoked in NATS.
 //
+// Admin servers restore webhook endpoints without an operator. Each outbox has its own copies, which may be old. So a new
+// store gets a notice of each removal, and a later version of a restored document wins.
+//
 // Operators' pauses of subscribers are copied too, but have their own methods, such as [Backup.RestorePauses]. They must
 // come back before the other streams do.
 //

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -32,9 +31,12 @@ const reasonNoSecrets = "restored without its secrets: give URL, headers and sec
 // Restore restores the documents that NATS has lost, repeats the changes and deletions that a rollback of NATS has
 // undone, and calls report for each. It leaves alone what was written or deleted in NATS since, so it is safe to repeat.
 // A document that cannot be decrypted is restored, without its secrets, only if partial is set.
-//
-// A lost endpoint has also lost its waiting events. The overview names it until an operator replays or declines them.
 func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored)) error {
+	return b.restore(ctx, kinds, partial, true, report)
+}
+
+// restore leaves the documents alone that would come back disabled, unless an operator has asked.
+func (b *Backup) restore(ctx context.Context, kinds []*Kind, partial, byOperator bool, report func(Restored)) error {
 	diffs := map[*Kind]*difference{}
 	for _, k := range kinds {
 		d, err := b.diff(ctx, k)
@@ -49,6 +51,9 @@ func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored
 			if err != nil {
 				return err
 			}
+			if d.Partial && !byOperator {
+				d.data = nil
+			}
 			together := []*pendingRestore{d}
 			if k == Endpoint && !d.Deleted {
 				state, err := b.stateOf(ctx, d, diffs[State])
@@ -59,9 +64,6 @@ func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored
 				diffs[State].lost = slices.DeleteFunc(diffs[State].lost, func(key string) bool { return key == state.key })
 				if d.data != nil {
 					together = []*pendingRestore{state, d}
-				}
-				if err := b.oweReplay(ctx, d); err != nil {
-					return err
 				}
 			}
 			stored, err := b.put(ctx, together)
@@ -105,27 +107,6 @@ func (b *Backup) Preview(ctx context.Context, partial bool, report func(Restored
 		}
 	}
 	return nil
-}
-
-// oweReplay stores the replay that an endpoint is owed, if it was lost and is about to be restored. It must run first:
-// a repeated restore would not know that the endpoint was lost.
-func (b *Backup) oweReplay(ctx context.Context, endpoint *pendingRestore) error {
-	if endpoint.data == nil || endpoint.Outdated {
-		return nil
-	}
-	var e endpoints.Endpoint
-	if json.Unmarshal(endpoint.row.document, &e) != nil {
-		return fmt.Errorf("backup: the copy of %s %s cannot be read", Endpoint, endpoint.ID)
-	}
-	state, err := b.row(ctx, State, stateKeyOf(endpoint.ID))
-	if err != nil {
-		return err
-	}
-	var last webhook.State
-	if state != nil {
-		_ = json.Unmarshal(state.document, &last) // an unreadable state gives the default period
-	}
-	return owedreplay.Of(b.cfg.Mesh).Add(ctx, &e, last)
 }
 
 func stateKeyOf(endpoint string) string {
@@ -203,7 +184,7 @@ func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, states *
 	state.Deleted = false
 	state.data, err = json.Marshal(webhook.State{
 		Disabled: true, Reason: reasonNoSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC(),
-		LostSince: old.LostSince, UnorderedSince: old.UnorderedSince, Unsent: old.Unsent,
+		LostSince: old.LostSince, Unsent: old.Unsent,
 	})
 	return state, err
 }

@@ -23,8 +23,6 @@ type meshHealth struct {
 	subs    []mesh.SubscriptionState
 	health  []subhealth.Health // by the index in subs
 	partial bool
-
-	endpoints map[string][]subhealth.Endpoint // by subscription
 }
 
 func (s *survey) readHealth(ctx context.Context) (*meshHealth, error) {
@@ -33,7 +31,7 @@ func (s *survey) readHealth(ctx context.Context) (*meshHealth, error) {
 		return nil, err
 	}
 	facts := subhealth.Read(ctx, subhealth.Sources{Mesh: s.m, Failures: s.cfg.Failures, DB: s.cfg.DB, Schema: s.cfg.Schema}, subs)
-	all := &meshHealth{subs: facts.Queues.After(subs), partial: len(facts.Unread) > 0, endpoints: facts.Endpoints}
+	all := &meshHealth{subs: facts.Queues.After(subs), partial: len(facts.Unread) > 0}
 	for i := range all.subs {
 		all.health = append(all.health, facts.Of(&all.subs[i]))
 	}
@@ -92,13 +90,10 @@ func (s *survey) healthProblems(context.Context) (found surveyResult, err error)
 		return found, err
 	}
 	found.partial = all.partial
-	if found.problems, err = s.owedReplayProblems(all.endpoints); err != nil {
-		return found, err
-	}
 	for i := range all.subs {
 		sub, h := &all.subs[i], &all.health[i]
 		j := slices.IndexFunc(h.Conditions, func(c subhealth.Condition) bool {
-			return c.Level == subhealth.Attention && c.State != subhealth.Failing && c.Replay == ""
+			return c.Level == subhealth.Attention && c.State != subhealth.Failing
 		})
 		if _, unknown := h.Find(subhealth.Unknown); unknown && j < 0 && !all.partial {
 			found.problems = append(found.problems, problem{Key: sub.Name, Name: sub.Name, Consumers: sub.Consumers, stale: true})

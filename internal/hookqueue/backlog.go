@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -19,7 +20,7 @@ type Backlog struct {
 	Queue    string
 	Queued   int       // events in the queue
 	Overflow int       // estimated events that found the queue full and wait in an outbox
-	Gaps     []Gap     // the periods in which the queue was full
+	Gaps     []Gap     // the periods whose events wait in an outbox
 	Oldest   time.Time // when the oldest event began to wait, by the server's clock; zero if not looked up
 }
 
@@ -89,9 +90,12 @@ func (s Store) BacklogsWith(ctx context.Context, onPurpose func(queue string) bo
 		return nil, err
 	}
 	var oldest *jetstream.RawStreamMsg
-	if len(list) > MaxAgeLookups {
-		if oldest, err = streamread.First(ctx, stream, s.names.QueueSubject("*"), 1); err != nil {
+	for from := uint64(1); len(list) > MaxAgeLookups; from = oldest.Sequence + 1 {
+		if oldest, err = streamread.First(ctx, stream, s.names.QueueSubject("*"), from); err != nil {
 			return nil, err
+		}
+		if oldest == nil || !strings.HasPrefix(oldest.Subject, s.names.WitnessSubject("")) {
+			break
 		}
 	}
 	reading, ctx := errgroup.WithContext(ctx)

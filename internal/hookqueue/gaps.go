@@ -10,12 +10,14 @@ import (
 	"jetmesh/internal/natsx/kv"
 )
 
-// A Gap is a period in which a queue was full. The events of that period are still in their outbox.
+// A Gap is a period whose events a queue may lack, because it was full or NATS has lost data. They are still in their outbox.
 type Gap struct {
 	Consumer string    `json:"consumer"`
 	Source   string    `json:"source"` // source id of the outbox
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
+	Lost     bool      `json:"lost,omitempty"`     // the queue has refused none of its events
+	Start    int64     `json:"start,omitempty"`    // rows up to this seq are not in the period; 0 if unknown
 	After    int64     `json:"after,omitempty"`    // rows up to this seq are already refilled
 	Refusals int       `json:"refusals,omitempty"` // refills rejected because the queue was full
 	Events   int       `json:"events,omitempty"`   // estimated waiting events; too low if the gap was once stored without them
@@ -29,8 +31,10 @@ func (g Gap) covers(o Gap) bool {
 	return g.sameOrigin(o) && !o.Since.Before(g.Since) && !o.Until.After(g.Until)
 }
 
-// Gaps returns the periods in which each queue was full and that are not refilled yet, oldest first. Queues without any
-// are omitted.
+// IsWithin reports whether a refill of o sends all that is left of g.
+func (g Gap) IsWithin(o Gap) bool { return o.covers(g) && o.After <= g.After }
+
+// Gaps returns the gaps of each queue that has some, oldest first.
 func (s Store) Gaps(ctx context.Context) (map[string][]Gap, error) {
 	gaps, err := kv.Under[[]Gap](ctx, s.floors, floors.QueueGaps.Key(""))
 	maps.DeleteFunc(gaps, func(_ string, list []Gap) bool { return len(list) == 0 })
@@ -56,6 +60,8 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 			}
 			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxOverflowGaps {
 				old.After = 0
+				old.Start = min(old.Start, g.Start)
+				old.Lost = old.Lost && g.Lost
 				if g.Since.Before(old.Since) {
 					old.Since = g.Since
 				}

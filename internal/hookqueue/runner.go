@@ -146,7 +146,11 @@ func (r *Runner) followEvents(ctx context.Context) {
 				w.stop()
 			}
 		},
-		OnMessage: func(msg *streamread.Message) { r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()}) },
+		OnMessage: func(msg *streamread.Message) {
+			if _, isWitness := n.WitnessOf(msg.Subject); !isWitness {
+				r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()})
+			}
+		},
 		OnCaughtUp: func(streamread.Moment) { // the replica that is being watched may have missed a message
 			depths, _ := r.store.Depths(ctx, "*") // on error, the next poll tries again
 			for name := range depths.Waiting {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"jetmesh/internal/engine/wire"
@@ -72,8 +73,9 @@ func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix st
 
 // Depths is a snapshot of how full the queues are.
 type Depths struct {
-	Waiting map[string]int // events by queue name; empty queues are omitted
-	Limit   int            // the current maximum of events per queue
+	Waiting   map[string]int // events by queue name; empty queues are omitted
+	Limit     int            // the current maximum of events per queue
+	Witnesses []string       // the outboxes that have a [Witness], sorted
 
 	lastSeq uint64 // the stream's last sequence
 }
@@ -103,7 +105,12 @@ func (s Store) Depths(ctx context.Context, name string) (Depths, error) {
 		d.Limit = min(d.Limit, crowdedDepthLimit)
 	}
 	for subject, n := range info.State.Subjects {
-		d.Waiting[s.queueOf(subject)] = int(n)
+		if source, isWitness := s.names.WitnessOf(subject); isWitness {
+			d.Witnesses = append(d.Witnesses, source)
+		} else {
+			d.Waiting[s.queueOf(subject)] = int(n)
+		}
 	}
+	slices.Sort(d.Witnesses)
 	return d, nil
 }

@@ -125,7 +125,6 @@ var packages = []string{
 	"webhook/catalog",
 	"webhook/endpoints",
 	"webhook/fiberhook",
-	"internal/owedreplay",
 
 	// Operations
 	"internal/recovery",

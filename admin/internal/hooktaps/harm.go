@@ -5,64 +5,98 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
-// noteHarm records in the states of a subscription's endpoints what a refill cannot mend: purged events, and the order.
-// It runs before the refill, which closes the gap.
-func (t *Reconciler) noteHarm(ctx context.Context, subscription string, gap hookqueue.Gap) error {
-	wide, err := widen(ctx, t.deps.Operator, gap)
-	if err != nil {
-		return err
-	}
-	purged, err := t.mayBePurged(ctx, gap, wide)
-	if err != nil {
-		return err
-	}
-	list, err := t.deps.Endpoints.Current(ctx)
-	if err != nil {
+// notePurged records in the endpoints' states that this outbox may have purged events of a gap. wide is the gap with the
+// times of Postgres. It runs before the refill, which closes the gap.
+func (t *Reconciler) notePurged(ctx context.Context, gap, wide hookqueue.Gap, list ...*endpoints.Endpoint) error {
+	if purged, err := t.mayBePurged(ctx, gap, wide); !purged {
 		return err
 	}
 	for _, e := range list {
-		name := endpoints.SubscriptionOf(e.ID)
-		routed := e.Queued() && subscription == endpoints.RouterOf(gap.Consumer) && slices.Contains(e.Consumers, gap.Consumer) && e.CreatedAt.Before(gap.Until)
-		if name != subscription && !routed {
+		until, err := jobs.PurgedUntil(ctx, t.deps.Operator, e, wide.Since, wide.Until)
+		if err != nil {
+			return err
+		}
+		if !until.After(wide.Since) {
 			continue
 		}
-		var lost, unordered time.Time
-		if purged {
-			lost = gap.Since
-		}
-		if e.Ordered {
-			err := eachRowInPeriod(ctx, t.deps.Operator, wide, true, SelectionOf(e), func(periodRow) error { return errFound })
-			if errors.Is(err, errFound) {
-				unordered = gap.Since
-			} else if err != nil {
-				return err
-			}
-		}
-		if lost.IsZero() && unordered.IsZero() {
-			continue
-		}
-		changed, err := t.deps.EndpointStates.NoteRefill(ctx, name, endpoints.StateKey, lost, unordered)
+		changed, err := t.deps.EndpointStates.NoteLost(ctx, endpoints.SubscriptionOf(e.ID), endpoints.StateKey, gap.Since)
 		if err != nil {
 			return err
 		}
 		if changed {
-			t.log.Warn().Str("endpoint", e.ID).Time("since", gap.Since).Bool("lost", purged).Bool("unordered", !unordered.IsZero()).
-				Msg("a refill cannot give a webhook endpoint all its events in order")
+			t.log.Warn().Str("endpoint", e.ID).Time("since", gap.Since).Msg("a refill may lack events of a webhook endpoint, because the outbox has purged them")
 		}
 	}
 	return nil
 }
 
-var errFound = errors.New("the period has an event")
+const selectRetention = `select coalesce(extract(epoch from retention), 0)::float8 from {{schema}}.meta`
+
+// warnOfPurge keeps [webhook.State].PurgeAt set while an endpoint's events are in the last quarter of this outbox's retention.
+func (t *Reconciler) warnOfPurge(ctx context.Context, list []*endpoints.Endpoint, states []webhook.Known) error {
+	c, now := t.checkpoint.Load(), t.deps.Mesh.Now()
+	if c == nil {
+		return nil
+	}
+	warned := map[string]bool{}
+	for _, st := range states {
+		warned[st.Subscription] = st.PurgedBy == c.Source
+	}
+	since := map[*endpoints.Endpoint]time.Time{}
+	for _, e := range list {
+		name := endpoints.SubscriptionOf(e.ID)
+		_, waits := c.Waits[name]
+		if from := c.waitsFrom(e); e.Queued() && (waits || from.Before(c.Routed.At)) && now.Sub(from) > shortestRetention*3/4 {
+			since[e] = from
+		}
+	}
+	var seconds float64
+	if len(since) > 0 {
+		if err := (readcommitted.DB{Pool: t.deps.DB}).QueryRow(ctx, t.deps.Schema.SQL(selectRetention)).Scan(&seconds); err != nil {
+			return fmt.Errorf("admin: read the relay's retention: %w", err)
+		}
+	}
+	retention := time.Duration(seconds * float64(time.Second))
+	critical := now.Add(-retention * 3 / 4)
+	maps.DeleteFunc(since, func(e *endpoints.Endpoint, from time.Time) bool {
+		name := endpoints.SubscriptionOf(e.ID)
+		due := retention > 0 && from.Before(critical)
+		stays := due && warned[name]
+		if stays {
+			delete(warned, name)
+		}
+		return !due || stays
+	})
+	var err error
+	for name, ended := range warned {
+		if ended {
+			err = errors.Join(err, t.deps.EndpointStates.NotePurge(ctx, name, endpoints.StateKey, c.Source, time.Time{}))
+		}
+	}
+	if err != nil || len(since) == 0 {
+		return err
+	}
+	sent, err := summarize(ctx, t.deps.Operator, since, critical) // the events that wait may be another outbox's
+	for e, from := range since {
+		hasRows := func(consumer string) bool { _, found := sent.firstFor(e, consumer, from); return found }
+		if slices.ContainsFunc(e.Consumers, hasRows) {
+			err = errors.Join(err, t.deps.EndpointStates.NotePurge(ctx, endpoints.SubscriptionOf(e.ID), endpoints.StateKey, c.Source, from.Add(retention)))
+		}
+	}
+	return err
+}
 
 // shortestRetention is the least that a relay accepts.
 const shortestRetention = time.Minute
@@ -73,8 +107,7 @@ const selectReachesBack = `
 select exists (select from (select status, settled_at from {{schema}}.outbox order by seq limit 10000) o where status in ('dispatched', 'skipped') and settled_at < $2)
 	or exists (select from (select published_at from {{schema}}.outbox where consumer = $1 order by seq limit 10000) o where published_at between $2 and $3)`
 
-// mayBePurged reports whether this outbox may have purged events of a gap. Purged rows leave no trace, so it also
-// suspects an outbox that has had no events for a whole retention.
+// mayBePurged reports whether this outbox lacks a row which proves that no event of a gap is purged.
 func (t *Reconciler) mayBePurged(ctx context.Context, gap, wide hookqueue.Gap) (bool, error) {
 	o := t.deps.Operator
 	if o.Mesh.Now().Sub(gap.Since) < shortestRetention {

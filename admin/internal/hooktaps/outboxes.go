@@ -55,15 +55,6 @@ func (t *Reconciler) refillableSources(ctx context.Context) ([]string, error) {
 	return t.deps.OwnSources(ctx)
 }
 
-// addQueueGap records a period of missed events on a queue, once for each outbox.
-func (t *Reconciler) addQueueGap(ctx context.Context, queue string, gap hookqueue.Gap) error {
-	sources, err := t.allOutboxes(ctx)
-	for _, gap.Source = range sources {
-		err = errors.Join(err, hookqueue.Of(t.deps.Mesh).AddGap(ctx, queue, gap))
-	}
-	return err
-}
-
 // shareGap stores a period of events that a tap missed, so that each of the other outboxes resends its own.
 func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap) error {
 	sources, err := t.allOutboxes(ctx)

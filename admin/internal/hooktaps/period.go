@@ -3,14 +3,14 @@ package hooktaps
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -24,23 +24,53 @@ type eventSelection struct {
 	Takes   func(eventType, tenant string) bool
 }
 
-// periodRows selects the rows of a period. It includes pending rows, because the relay marks a row as published only
-// afterwards.
-const periodRows = `
-select id::text, seq, event_type, coalesce(headers ->> '` + endpoints.TenantHeader + `', '') from {{schema}}.outbox
-where consumer = $1 and seq > $2 and created_at < $4
-	and case when $5 then coalesce(published_at >= $3, status = 'pending')
-		else created_at >= $3 and (published_at is not null or status = 'pending') and content_type <> '` + mesh.ErasedContentType + `' end
-	and not exists (select from unnest($6::text[], $7::text[]) h (name, value) where headers ->> h.name is distinct from h.value)
+// sentInPeriod is true of a row that its relay may have sent from $3 to $4. It includes pending rows, because the relay
+// marks a row as published only afterwards.
+const sentInPeriod = `(created_at < $4 and coalesce(published_at >= $3, status = 'pending'))`
+
+const (
+	tenantOfRow = `coalesce(headers ->> '` + endpoints.TenantHeader + `', '')`
+	// rowColumns are those of a periodRow.
+	rowColumns = `id::text, seq, event_type, ` + tenantOfRow + `, aggregate_type, aggregate_id, ` + sentInPeriod + `, created_at < $4`
+	// rowsOfConsumer has the rows from which endpoints get their events. All queries below read them through it.
+	rowsOfConsumer = ` from {{schema}}.outbox where consumer = $1 and seq > $2`
+	hasHeaders     = ` and not exists (select from unnest($5::text[], $6::text[]) h (name, value) where headers ->> h.name is distinct from h.value)`
+	wasSent        = `(published_at is not null or status = 'pending')`
+)
+
+const periodRows = `select ` + rowColumns + rowsOfConsumer + hasHeaders + `
+	and case when $7 then ` + sentInPeriod + `
+		else created_at >= $3 and created_at < $4 and ` + wasSent + ` and content_type <> '` + mesh.ErasedContentType + `' end
 order by seq limit $8`
 
 const periodPageSize = 5000
 
 type periodRow struct {
-	ID     string
-	Seq    int64
-	Type   string
-	Tenant string
+	ID                         string
+	Seq                        int64
+	Type, Tenant               string
+	AggregateType, AggregateID string
+	InPeriod, Earlier          bool // it may have been sent in the period; it was written before the period's end
+}
+
+type aggregate struct{ kind, id string }
+
+func (r periodRow) aggregate() aggregate { return aggregate{r.AggregateType, r.AggregateID} }
+
+// queryRows runs a query whose first four arguments come from a period.
+func queryRows[T any](ctx context.Context, o outbox.Operator, query string, p hookqueue.Gap, args ...any) (list []T, err error) {
+	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
+	if err := o.Schema.Check(); err != nil {
+		return nil, err
+	}
+	rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, o.Schema.SQL(query), append([]any{p.Consumer, max(p.After, p.Start), p.Since, p.Until}, args...)...)
+	if err == nil {
+		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("admin: read events of %s: %w", p.Consumer, err)
+	}
+	return list, nil
 }
 
 // EachWritten calls fn, oldest first, with the id of each selected event of a consumer that was written in [from, to).
@@ -52,19 +82,11 @@ func EachWritten(ctx context.Context, o outbox.Operator, consumer string, from, 
 // eachRowInPeriod calls fn for each selected row that was written in a period. If published is set, it selects the rows
 // that may have been published in the period instead.
 func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published bool, s eventSelection, fn func(periodRow) error) error {
-	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	if err := o.Schema.Check(); err != nil {
-		return err
-	}
 	names, values := columnsOf(s.Headers)
 	for {
-		var page []periodRow
-		rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, o.Schema.SQL(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPageSize)
-		if err == nil {
-			page, err = pgx.CollectRows(rows, pgx.RowToStructByPos[periodRow])
-		}
+		page, err := queryRows[periodRow](ctx, o, periodRows, p, names, values, published, periodPageSize)
 		if err != nil {
-			return fmt.Errorf("admin: read events of %s: %w", p.Consumer, err)
+			return err
 		}
 		for _, r := range page {
 			p.After = r.Seq
@@ -79,6 +101,95 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 			return nil
 		}
 	}
+}
+
+const rowsByID = `select ` + rowColumns + rowsOfConsumer + ` and id = any($5::uuid[]) order by seq`
+
+// rowsOf returns the rows of a period's consumer that have the given ids, also those outside the period.
+func rowsOf(ctx context.Context, o outbox.Operator, p hookqueue.Gap, ids []string) ([]periodRow, error) {
+	p.After, p.Start = 0, 0
+	return queryRows[periodRow](ctx, o, rowsByID, p, slices.DeleteFunc(ids, func(id string) bool { return uuid.Validate(id) != nil }))
+}
+
+// newestByType has an aggregate's newest row of each type and tenant, since only Go knows which an endpoint takes.
+const newestByType = `
+select n.* from unnest($7::text[], $8::text[], $9::bigint[]) a (kind, key, after), lateral (
+	select distinct on (3, 4) ` + rowColumns + rowsOfConsumer + hasHeaders + `
+		and aggregate_id = a.key and aggregate_type = a.kind and seq > a.after and ` + wasSent + `
+	order by 3, 4, seq desc) n
+order by 2 desc`
+
+// newestRows returns the newest selected row of each aggregate that has one after the given seq, the oldest first.
+func newestRows(ctx context.Context, o outbox.Operator, p hookqueue.Gap, s eventSelection, after map[aggregate]int64) ([]periodRow, error) {
+	var kinds, ids []string
+	var seqs []int64
+	for a, seq := range after {
+		kinds, ids, seqs = append(kinds, a.kind), append(ids, a.id), append(seqs, seq)
+	}
+	names, values := columnsOf(s.Headers)
+	rows, err := queryRows[periodRow](ctx, o, newestByType, p, names, values, kinds, ids, seqs)
+	seen := map[aggregate]bool{}
+	rows = slices.DeleteFunc(rows, func(r periodRow) bool {
+		if seen[r.aggregate()] || !s.Takes(r.Type, r.Tenant) {
+			return true
+		}
+		seen[r.aggregate()] = true
+		return false
+	})
+	slices.Reverse(rows)
+	return rows, err
+}
+
+const rowGroups = `
+select event_type, ` + tenantOfRow + `, min(seq), max(coalesce(published_at, $4))` + rowsOfConsumer + ` and ` + sentInPeriod + ` group by 1, 2`
+
+// A rowGroup stands for the rows of one type and tenant in a period.
+type rowGroup struct {
+	Type, Tenant string
+	FirstSeq     int64
+	LastSent     time.Time
+}
+
+// A summary tells which endpoints have rows in a period. It spares each of them a scan of the table.
+type summary struct {
+	groups map[[2]string][]rowGroup // by consumer and tenant; the tenant "" has all
+	margin time.Duration            // from a time of NATS to the earliest that Postgres may have for it
+}
+
+// summarize reads the rows that were sent between each endpoint's time and until.
+func summarize(ctx context.Context, o outbox.Operator, since map[*endpoints.Endpoint]time.Time, until time.Time) (summary, error) {
+	wide, err := widen(ctx, o, hookqueue.Gap{Since: until, Until: until})
+	s, earliest := summary{map[[2]string][]rowGroup{}, wide.Since.Sub(until)}, map[string]time.Time{}
+	if err != nil {
+		return s, err
+	}
+	for e, from := range since {
+		for _, consumer := range e.Consumers {
+			earliest[consumer] = earlier(cmp.Or(earliest[consumer], from), from)
+		}
+	}
+	for consumer, from := range earliest {
+		groups, err := queryRows[rowGroup](ctx, o, rowGroups, hookqueue.Gap{Consumer: consumer, Since: from.Add(s.margin), Until: wide.Until})
+		if err != nil {
+			return s, err
+		}
+		for _, g := range groups {
+			for _, tenant := range slices.Compact([]string{"", g.Tenant}) {
+				s.groups[[2]string{consumer, tenant}] = append(s.groups[[2]string{consumer, tenant}], g)
+			}
+		}
+	}
+	return s, nil
+}
+
+// firstFor reports whether an endpoint may have rows since a time, and returns a seq before them.
+func (s summary) firstFor(e *endpoints.Endpoint, consumer string, since time.Time) (start int64, found bool) {
+	for _, g := range s.groups[[2]string{consumer, e.Tenant}] {
+		if e.WantsType(g.Type) && !g.LastSent.Before(since.Add(s.margin)) && (!found || g.FirstSeq <= start) {
+			start, found = g.FirstSeq-1, true
+		}
+	}
+	return start, found
 }
 
 func columnsOf(headers map[string]string) (names, values []string) {
@@ -126,49 +237,6 @@ func widen(ctx context.Context, o outbox.Operator, gap hookqueue.Gap) (hookqueue
 	gap.Since = gap.Since.Add(min(ahead, 0) - clockskew.Servers)
 	gap.Until = gap.Until.Add(max(ahead, 0) + clockskew.Servers)
 	return gap, nil
-}
-
-var errQueueLimit = errors.New("the queue has no more room")
-
-// refillQueue enqueues up to limit selected events that a queue missed during a period (gap), and records its progress.
-// It does nothing until that period has ended. The gap must belong to this outbox.
-func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, limit int) (done outbox.Refilled, err error) {
-	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	if o.Mesh.Now().Before(gap.Until.Add(clockskew.Servers)) {
-		return done, nil
-	}
-	wide, err := widen(ctx, o, gap)
-	if err != nil {
-		return done, err
-	}
-	err = eachRowInPeriod(ctx, o, wide, true, s, func(r periodRow) error {
-		if done.Published >= limit {
-			return errQueueLimit
-		}
-		row, _, err := o.Schema.Get(ctx, o.DB, r.ID)
-		switch {
-		case errors.Is(err, outbox.ErrNotFound), err == nil && row.Purged():
-			done.Missing++
-		case err != nil:
-			return err
-		default:
-			row.Source = gap.Source
-			if err := hookqueue.Of(o.Mesh).Enqueue(ctx, queue, row.Event, wire.GapSuffix(gap.Refusals)); err != nil {
-				return err
-			}
-			done.Published++
-		}
-		gap.After = r.Seq
-		return nil
-	})
-	whole := err == nil
-	if errors.Is(err, hookqueue.ErrFull) {
-		gap.Refusals++
-	}
-	if errors.Is(err, errQueueLimit) || errors.Is(err, hookqueue.ErrFull) {
-		err = nil
-	}
-	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, done.Published+done.Missing, whole))
 }
 
 // SelectionOf selects the events that an endpoint wants.

@@ -1,14 +1,17 @@
 package hooktaps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/private/meshaccess"
@@ -23,10 +26,15 @@ import (
 type Reconciler struct {
 	deps *handler.Deps
 	log  zerolog.Logger
+
+	checkpoint atomic.Pointer[checkpoint] // the latest that this server has stored
+	converted  atomic.Bool                // convertOwedReplays has succeeded
 }
 
-// NewReconciler returns a Reconciler. Run both [Reconciler.Run] and [Reconciler.RefillQueues].
-func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Reconciler{d, log} }
+// NewReconciler returns a Reconciler. Run both [Reconciler.Run] and [Reconciler.WatchQueues].
+func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler {
+	return &Reconciler{deps: d, log: log}
+}
 
 // reconcileInterval bounds how long an enabled endpoint waits for a refill.
 const reconcileInterval = 15 * time.Second
@@ -84,6 +92,12 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	}
 	note(t.deps.Endpoints.SyncTopics(ctx), "")
 	note(t.refillSharedGaps(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
+	note(t.warnOfPurge(ctx, list, states), "")
+	if !t.converted.Load() {
+		err := t.convertOwedReplays(ctx, list)
+		t.converted.Store(err == nil)
+		note(err, "")
+	}
 	routed := map[string]bool{}
 	for _, e := range list {
 		name := endpoints.SubscriptionOf(e.ID)
@@ -100,10 +114,7 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 				placed = placed && taps[router] != nil && taps[router].Durable != nil
 			}
 		}
-		switch {
-		case e.Queued() && !hasQueue:
-			note(t.createQueue(ctx, e), name)
-		case !placed:
+		if !placed || e.Queued() && !hasQueue {
 			note(t.deps.Endpoints.Place(ctx, e), name)
 		}
 	}
@@ -128,6 +139,11 @@ func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error 
 	id, _ := endpoints.IDOf(tap)
 	if _, err := t.deps.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // confirm the removal: the list may be stale, and the tap's position cannot be restored
 		return err
+	}
+	if t.deps.Backup != nil { // an endpoint that still has its copy is lost, and comes back
+		if copied, err := t.deps.Backup.Document(ctx, backup.Endpoint, id); copied != nil || err != nil {
+			return err
+		}
 	}
 	if queued {
 		if err := hookqueue.Of(t.deps.Mesh).Remove(ctx, tap); err != nil {
@@ -183,12 +199,28 @@ func (t *Reconciler) Refill(ctx context.Context, s *mesh.SubscriptionState) erro
 }
 
 func (t *Reconciler) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
-	if err := t.noteHarm(ctx, tap, gap); err != nil {
-		return err
-	}
 	wide, err := widen(ctx, t.deps.Operator, gap)
 	if err != nil {
 		return err
+	}
+	list, err := t.deps.Endpoints.Current(ctx)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool {
+		return !e.Queued() || tap != endpoints.RouterOf(gap.Consumer) || !slices.Contains(e.Consumers, gap.Consumer) || !e.CreatedAt.Before(gap.Until)
+	})
+	own, err := t.refillableSources(ctx)
+	if err := cmp.Or(err, t.notePurged(ctx, gap, wide, list...)); err != nil {
+		return err
+	}
+	for _, e := range list {
+		if e.Ordered { // the queue's refill waits for the router, and then sends the newest events again
+			again := hookqueue.Gap{Consumer: gap.Consumer, Source: own[0], Since: later(gap.Since, e.CreatedAt), Until: gap.Until, Lost: true}
+			if err := hookqueue.Of(t.deps.Mesh).AddGap(ctx, endpoints.SubscriptionOf(e.ID), again); err != nil {
+				return err
+			}
+		}
 	}
 	done, err := t.deps.Operator.Refill(ctx, tap, gap.Consumer, wide.Since, wide.Until, outbox.RefillOptions{})
 	if err == nil {

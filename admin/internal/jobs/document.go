@@ -7,7 +7,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/erase"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -57,8 +56,8 @@ type Job struct {
 	// see the job.
 	Subscribers []string `json:"subscribers,omitempty"`
 
-	// Period is what a webhook replay covers. Without it, a replay that is owed stays so.
-	Period *owedreplay.Period `json:"period,omitempty"`
+	// Period is set in a webhook replay.
+	Period *Period `json:"period,omitempty"`
 }
 
 // Finished reports whether the job has ended, by running to its end or by being cancelled.

@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/internal/bucket"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 )
 
@@ -21,7 +20,7 @@ type Preview struct {
 	Selection string `json:"selection,omitempty"`
 	Chunks    int    `json:"chunks"`
 
-	Period *owedreplay.Period `json:"period,omitempty"` // as in [Job]
+	Period *Period `json:"period,omitempty"` // as in [Job]
 }
 
 const (

@@ -180,7 +180,7 @@ func (w *worker) work(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := w.noteReplayMade(ctx); err != nil {
+	if err := w.noteMissedResent(ctx); err != nil {
 		return err
 	}
 	err := w.retryUntilDone(ctx, "end", func() error {

@@ -56,7 +56,6 @@ var oftenAlertedBy = map[string][]string{
 	eventsUnhandled:       ofSubscription,
 	processFailing:        ofSubscription,
 	"queue_late":          ofSubscription,
-	endpointMissed:        {notify.SourceSubscriptionUnhealthy},
 	"topic_exhausted":     ofEvents,
 	"topic_copy_failing":  ofSubscription,
 	"topic_corrupt":       ofSubscription,

@@ -1,10 +1,8 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -43,7 +41,6 @@ func (s *Handlers) webhookCauses(o *draft, snap *snapshot.Snapshot, facts *subhe
 				c.Count = e.Waiting
 			} else if from.State == subhealth.Missed {
 				c.ErrorCode = endpointMissed
-				c.Command = cmp.Or(strings.TrimPrefix(from.Replay, "jetmesh "), c.Command)
 			}
 			o.add(codedCause(c))
 		}

@@ -14,7 +14,6 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/webhook"
 )
 
@@ -30,8 +29,6 @@ type healthFacts struct {
 	queues       subhealth.Queues
 	queuesReadAt time.Time
 	queuesErr    error
-
-	owedReplays map[string]*owedreplay.Replay // by endpoint id
 }
 
 // queuesInterval is the minimum time between reads of the webhook queues, which take up to 200 payloads.
@@ -56,9 +53,6 @@ func (c *Cache) readHealth(ctx context.Context, snap *Snapshot) {
 	}
 	note("restores", cmp.Or(storeOnSuccess(&h.losses)(subhealth.ReadLosses(ctx, m)), storeOnSuccess(&h.rewinds)(subhealth.ReadRewinds(ctx, m))))
 	note("webhook queues", c.readQueues(ctx, snap))
-	if len(snap.Endpoints) > 0 {
-		note("owed replays", storeOnSuccess(&h.owedReplays)(owedreplay.Of(m).Stored(ctx)))
-	}
 	h.oldest = subhealth.ReadOldest(ctx, m, snap.Subscriptions, h.oldest)
 	h.natsTime = m.Now()
 }
@@ -174,9 +168,9 @@ func (s *Snapshot) EndpointState(e *client.WebhookEndpoint) subhealth.Endpoint {
 			TenantsSince: u.TenantsSince, ChosenAt: u.ChosenAt, Resent: u.Resent, Types: strings.Join(u.Types, " "), TypesSince: u.TypesSince, AllTypes: u.AllTypes,
 		}
 	}
-	return subhealth.Endpoint{ID: e.Id, Owed: s.health.owedReplays[e.Id], State: webhook.State{
+	return subhealth.Endpoint{ID: e.Id, State: webhook.State{
 		Disabled: !e.Enabled, Reason: e.EnabledReason, ChangedBy: e.EnabledChangedBy, ChangedAt: e.EnabledChangedAt, FailingSince: e.FailingSince, PausedUntil: e.PausedUntil,
-		LostSince: e.LostSince, UnorderedSince: e.UnorderedSince, Unsent: unsent,
+		LostSince: e.LostSince, PurgeAt: e.PurgeAt, Unsent: unsent,
 	}}
 }
 

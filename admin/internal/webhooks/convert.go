@@ -114,7 +114,7 @@ func withState(to client.WebhookEndpoint, st *webhook.State) client.WebhookEndpo
 	to.EnabledChangedAt = st.ChangedAt
 	to.FailingSince = st.FailingSince
 	to.LostSince = st.LostSince
-	to.UnorderedSince = st.UnorderedSince
+	to.PurgeAt = st.PurgeAt
 	if u := st.Unsent; !u.TenantsSince.IsZero() || !u.TypesSince.IsZero() {
 		to.Unsent = &client.WebhookUnsent{
 			TenantsSince: u.TenantsSince, ChosenAt: u.ChosenAt, Resent: u.Resent, Types: strings.Fields(u.Types), TypesSince: u.TypesSince, AllTypes: u.AllTypes,

@@ -16,7 +16,6 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -137,21 +136,20 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	}
 	withoutCopy := 0
 	if u := st.Unsent; !b.FailedOnly {
-		doc.Period = &owedreplay.Period{
-			Endpoint: e.ID, Since: b.From, Until: to, MissedOnly: b.MissedOnly,
-			CoversMissed: !u.ChosenAt.IsZero() && !b.From.After(u.TenantsSince) && !to.Before(u.ChosenAt),
-		}
+		doc.Period = &jobs.Period{Endpoint: e.ID, CoversMissed: !u.ChosenAt.IsZero() && !b.From.After(u.TenantsSince) && !to.Before(u.ChosenAt)}
 		if withoutCopy, err = hooktaps.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
 			return handler.Out{}, err
 		}
 	}
 	var notes []string
-	if doc.Period != nil && access.TenantOf(ctx) == nil {
-		notes, err = owedreplay.Of(s.Mesh).PurgeNotes(ctx, *doc.Period, func(p owedreplay.Period) (time.Time, error) {
-			return jobs.PurgedUntil(ctx, s.Operator, &e, p.Since, p.Until)
-		})
+	if b.MissedOnly && access.TenantOf(ctx) == nil {
+		purged, err := jobs.PurgedUntil(ctx, s.Operator, &e, b.From, to)
 		if err != nil {
 			return handler.Out{}, err
+		}
+		if purged.After(b.From) {
+			notes = append(notes, fmt.Sprintf("The missed events from %s to %s may have been purged, and a replay cannot send those.",
+				b.From.UTC().Format(time.RFC3339), slices.MinFunc([]time.Time{purged, to}, time.Time.Compare).UTC().Format(time.RFC3339)))
 		}
 	}
 	var out handler.Out

@@ -105,8 +105,5 @@ func clearedReports(st, before *webhook.State) (warnings []string) {
 	if st.Unsent.Resent != before.Unsent.Resent || st.Unsent.TypesSince.IsZero() && !before.Unsent.TypesSince.IsZero() {
 		warnings = append(warnings, "cleared the report of the events that the endpoint was not allowed to get")
 	}
-	if st.UnorderedSince.IsZero() && !before.UnorderedSince.IsZero() {
-		warnings = append(warnings, "cleared the report that the endpoint got events out of order since "+before.UnorderedSince.UTC().Format(time.RFC3339))
-	}
 	return warnings
 }

@@ -19,6 +19,8 @@ const (
 	webhooksCheck = "webhooks"
 	// maxListedEndpoints bounds the findings about endpoints' states, and separately the findings about their queues.
 	maxListedEndpoints = 20
+	// repairTime is how long the refill after a restart of NATS may take before it is reported.
+	repairTime = time.Minute
 )
 
 // webhookFindings reports endpoints whose events are waiting: the endpoint is disabled, failing or paused, or its queue
@@ -36,7 +38,7 @@ func (e *examination) webhookFindings(ctx context.Context, facts *subhealth.Fact
 		}
 	}
 	unsent, err := sharedGaps(ctx, e)
-	findings = slices.Concat(truncateEndpoints(findings), truncateEndpoints(e.queueFindings(ctx, facts)), truncateEndpoints(unsent))
+	findings = slices.Concat(e.unwatchedQueues(ctx, facts), truncateEndpoints(findings), truncateEndpoints(e.queueFindings(ctx, facts)), truncateEndpoints(unsent))
 	if len(findings) == 0 && err == nil && facts.Endpoints != nil {
 		findings = []Finding{calmQueues(facts)}
 	}
@@ -44,6 +46,18 @@ func (e *examination) webhookFindings(ctx context.Context, facts *subhealth.Fact
 		findings[i].Check = webhooksCheck
 	}
 	return findings, err
+}
+
+// unwatchedQueues reports queues of which no outbox keeps a checkpoint.
+func (e *examination) unwatchedQueues(ctx context.Context, facts *subhealth.Facts) []Finding {
+	if len(facts.Queues.ByName) == 0 {
+		return nil
+	}
+	if depths, err := hookqueue.Of(e.m).Depths(ctx, "*"); err != nil || len(depths.Witnesses) > 0 { // after an error, the facts are unread
+		return nil
+	}
+	return []Finding{ok("no admin server watches the queues, so a loss of NATS's data would lose waiting webhooks").
+		level(Warning, "run an admin server on each outbox whose events the endpoints get")}
 }
 
 func truncateEndpoints(findings []Finding) []Finding {
@@ -80,10 +94,13 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 		if c, found := h.Find(subhealth.Behind, subhealth.Paused); found && c.Endpoint == "" {
 			f = conditionFinding(webhooksCheck, id, c)
 		}
-		if len(q.Gaps) > 0 {
-			g := q.Gaps[0]
-			f = ok("%s waiting, the oldest for %s; its queue was full, and events since %s wait in outbox %s",
-				quantity.Phrase(q.Waiting, "event is", "events are"), formatAge(facts.Now.Sub(q.OldestAt())), g.Since.UTC().Format(time.RFC3339), e.outboxName(ctx, g.Source)).fact("since", g.Since).
+		if i := slices.IndexFunc(q.Gaps, func(g hookqueue.Gap) bool { return !g.Lost || facts.Now.Sub(g.Until) > repairTime }); i >= 0 {
+			g, why := q.Gaps[i], "its queue was full"
+			if g.Lost {
+				why = "NATS may have lost some"
+			}
+			f = ok("%s waiting, the oldest for %s; %s, and events since %s wait in outbox %s",
+				quantity.Phrase(q.Waiting, "event is", "events are"), formatAge(facts.Now.Sub(q.OldestAt())), why, g.Since.UTC().Format(time.RFC3339), e.outboxName(ctx, g.Source)).fact("since", g.Since).
 				level(Warning, "fix the endpoint before the relay's %s purges the events; an admin server on that outbox refills the queue", setting.Name("Retention", "--retention"))
 			f.Subject = id
 		}

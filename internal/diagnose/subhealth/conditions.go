@@ -282,7 +282,7 @@ func (s *subject) remedyOfCause(own string) string {
 		own = fmt.Sprintf("its %d running and retrying events fill NATS's max_ack_pending, so raise that limit; or %s", d.AckPending, own)
 	}
 	for _, c := range s.found {
-		if c.Endpoint != "" && c.Replay == "" || c.Unhandled || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
+		if c.Endpoint != "" || c.Unhandled || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
 			return c.Remedy
 		}
 		if c.State == Blocked {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/owedreplay"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -18,7 +17,6 @@ const failingAfter = 5 * time.Minute
 type Endpoint struct {
 	ID string // for an endpoint in a process's settings: <subscription>.<key>
 	webhook.State
-	Owed *owedreplay.Replay // nil if it is owed no replay
 }
 
 // EndpointOf converts a stored state.
@@ -31,7 +29,7 @@ func EndpointOf(k webhook.Known) Endpoint {
 
 // Conditions returns what is wrong with the endpoint itself, the worst first.
 func (e Endpoint) Conditions(now time.Time) []Condition {
-	return Health{}.with(slices.Concat(e.obstacles(now), e.refillReports(), e.unsentReports(), e.OwedReplay())...).Conditions
+	return Health{}.with(slices.Concat(e.obstacles(now), e.purgeReports(), e.unsentReports())...).Conditions
 }
 
 // obstacles returns why the endpoint's events wait.
@@ -64,8 +62,8 @@ func (e Endpoint) obstacles(now time.Time) []Condition {
 	return found
 }
 
-// refillReports returns what refills could not mend.
-func (e Endpoint) refillReports() (found []Condition) {
+// purgeReports returns the events that an outbox has purged, or is about to.
+func (e Endpoint) purgeReports() (found []Condition) {
 	dismiss := fmt.Sprintf("; then `jetmesh webhooks enable %s` clears this", e.ID)
 	if e.Disabled {
 		dismiss += ", once the endpoint is enabled"
@@ -78,12 +76,12 @@ func (e Endpoint) refillReports() (found []Condition) {
 			Facts:    map[string]any{"lostSince": e.LostSince},
 		})
 	}
-	if since := e.UnorderedSince.UTC().Format(time.RFC3339); !e.UnorderedSince.IsZero() {
+	if !e.PurgeAt.IsZero() {
 		found = append(found, Condition{
-			State: Missed, Level: Attention, Since: e.UnorderedSince, Endpoint: e.ID,
-			Evidence: "was refilled out of order with the events since " + since,
-			Remedy:   fmt.Sprintf("if the receiver needs the order, run `jetmesh webhooks resend %s --since %s --all-outboxes` at a quiet time", e.ID, since) + dismiss,
-			Facts:    map[string]any{"unorderedSince": e.UnorderedSince},
+			State: Missed, Level: Attention, Endpoint: e.ID,
+			Evidence: "has waiting events that their outbox purges from " + e.PurgeAt.UTC().Format(time.RFC3339),
+			Remedy:   fmt.Sprintf("get its events flowing before then, raise the relay's retention, or run `jetmesh webhooks rm %s`", e.ID),
+			Facts:    map[string]any{"purgeAt": e.PurgeAt},
 		})
 	}
 	return found

@@ -35,7 +35,6 @@ type Condition struct {
 	InTime    bool           `json:"-"` // runs are long, but within their Timeout, so `doctor --strict` passes
 	TimedOut  bool           `json:"-"` // runs end by their Timeout
 	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
-	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed
 	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
 	Facts     map[string]any `json:"-"` // for doctor's JSON
 

@@ -201,7 +201,7 @@ func (f *Facts) readEndpoints(ctx context.Context, m *mesh.Mesh) error {
 	for _, s := range states {
 		f.Endpoints[s.Subscription] = append(f.Endpoints[s.Subscription], EndpointOf(s))
 	}
-	return f.readOwedReplays(ctx, m)
+	return nil
 }
 
 // ErrorsInNATS returns the reports of failing processes that reach NATS.

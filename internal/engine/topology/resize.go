@@ -87,8 +87,14 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 		return nil, fmt.Errorf("mesh: a size of %d bytes could delete messages: %s needs at least %d", size, want.Name, (used/4+1)*5)
 	}
 	if depth != got.MaxMsgsPerSubject {
-		if used > 0 && (depth < got.MaxMsgsPerSubject || got.MaxMsgsPerSubject <= 0) {
-			return nil, fmt.Errorf("mesh: a depth of %d could delete waiting events: try again when %s is empty", depth, want.Name)
+		queues, err := m.bus.JS.CountSubjects(ctx, want.Name, ">")
+		if err != nil {
+			return nil, err
+		}
+		for _, waiting := range queues.State.Subjects {
+			if int64(waiting) > depth {
+				return nil, fmt.Errorf("mesh: a depth of %d would delete waiting events: a queue of %s holds %d", depth, want.Name, waiting)
+			}
 		}
 		changes = append(changes, fmt.Sprintf("max_msgs_per_subject from %d to %d", got.MaxMsgsPerSubject, depth))
 	}

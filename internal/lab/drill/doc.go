@@ -26,7 +26,7 @@
 // traces these flows in all outboxes throughout. See traces.go.
 //
 // Two processes send webhooks from queues to ordered and unordered endpoints, and the receiver records them. After a
-// wipe, the drill recreates the endpoints and replays the missed events, as an operator would.
+// wipe or a power cut, the endpoints and their events must come back with no operator.
 //
 // Some transactions also enqueue a compensation command. A relay stores it in NATS, and a handler process executes it.
 // Each command must succeed, even if a wipe removes it from NATS. As docs/reference/promises.md says, a command may run more

@@ -22,7 +22,7 @@ type Evidence struct {
 	Rows    []Row            // rows of both outboxes, without commands, copies of published events and events of flows
 	Effects map[string]int   // number of effects of transactional handlers, by event id
 	Journal []workload.Entry // entries of writers and handlers; each process's entries are in time order
-	Wipes   []span           // when the stream store was lost
+	Wipes   []span           // when the stream store was lost, or the time that it lost
 
 	Failovers  []span // when Postgres lost outcomes of events
 	Recoveries []span // around failovers; see [recoveries]
@@ -40,7 +40,7 @@ type Evidence struct {
 	Flows FlowEvidence
 
 	Webhooks    map[Webhook]Receipt // every webhook that the receiver saw
-	HookOutages []span              // from a wipe until the webhooks were restored
+	HookOutages []span              // from each of Wipes until events reached the endpoints' queues again
 	RouterGaps  []span              // when the events were sent that a full stream took from the ordered endpoints' router
 
 	Isolations []isolation

@@ -113,6 +113,11 @@ func (d *drill) injectNATSFault(ctx context.Context, f Fault) error {
 		err := s.wipe(context.WithoutCancel(ctx), f)
 		d.recordWipe(from, time.Now())
 		return err
+	case PowerCut:
+		from := time.Now()
+		err := s.cutPower(context.WithoutCancel(ctx), f, d.cfg.Seed)
+		d.recordWipe(from, time.Now())
+		return err
 	case Full:
 		from := time.Now()
 		if err := s.keepFull(ctx, f.For); err != nil {

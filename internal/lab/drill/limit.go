@@ -15,7 +15,7 @@ import (
 const maxRunTime = 2 * time.Second
 
 // checkLimit reports each moment at which more handlers ran than the Limit allows, and returns the peak concurrency. It
-// ignores runs that were killed or frozen, and runs near a wipe, which resets the limiter's count.
+// ignores runs that were killed or frozen, and runs near a wipe or power cut, which resets the limiter's count.
 func (o *oracle) checkLimit() (peak int) {
 	type run struct{ process, eventID string }
 	type step struct {
@@ -36,7 +36,7 @@ func (o *oracle) checkLimit() (peak int) {
 			from, running := began[r]
 			delete(began, r)
 			wiped := func(f injectedFault) bool {
-				return f.Kind == Wipe && f.overlaps(period{from - 2*recoveryTime, entry.At})
+				return (f.Kind == Wipe || f.Kind == PowerCut) && f.overlaps(period{from - 2*recoveryTime, entry.At})
 			}
 			if running && entry.At-from < maxRunTime && !slices.ContainsFunc(o.e.Faults, wiped) {
 				steps = append(steps, step{from, 1, entry.EventID}, step{entry.At, -1, entry.EventID})

@@ -75,7 +75,7 @@ func (f Finding) String() string {
 //   - A database failure also fails a transactional handler's attempt. The count is then between the fate's count and
 //     maxRetries. The delivery log may hold more, because an attempt that ran twice counts as successful if either run
 //     succeeded.
-//   - The stream store was wiped while the event was in flight. An attempt whose outcome had not reached the row is
+//   - The stream store was wiped or set back while the event was in flight. An attempt whose outcome had not reached the row is
 //     repeated under its old number. So the count is unchanged, but the delivery log may miss attempts. A transactional handler
 //     that had succeeded need not fail again, so its count may be lower.
 //   - A failover lost the event's outcomes. The event is retried from the start, so earlier failures count twice.
@@ -357,7 +357,7 @@ func (o *oracle) checkOrder() {
 	}
 }
 
-// wiped reports whether the stream store was wiped while the event was in flight.
+// wiped reports whether the stream store was wiped or set back while the event was in flight.
 func (o *oracle) wiped(row Row) bool { return inFlightDuring(o.e.Wipes, row) }
 
 // inFlightDuring reports whether the time from the row's creation to its last update overlaps one of the spans.

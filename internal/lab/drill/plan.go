@@ -27,6 +27,8 @@ const (
 	Hold    Kind = "hold"    // a transaction that wrote events stays open
 	Clock   Kind = "clock"   // a process's wall clock is off by Fault.Size
 
+	// PowerCut kills NATS, sets each of its streams and buckets back by up to Fault.Size, and restarts it after Fault.For.
+	PowerCut Kind = "powercut"
 	// Truncate empties the outbox once all events are settled, and restarts its sequence. Writers then continue for at
 	// least Fault.For before the next fault of Postgres.
 	Truncate Kind = "truncate"
@@ -53,7 +55,7 @@ type Fault struct {
 	Kind       Kind
 	Target     string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres", a subscription
 	For        time.Duration // how long it lasts
-	Size       time.Duration // clock offset for Clock, delay for Slow
+	Size       time.Duration // clock offset for Clock, delay for Slow, lost time for PowerCut
 	Hard       bool          // Wipe, Replace: SIGKILL the server. Hold: roll back. Truncate: kill the relays. Isolate: like Hang
 	AdvanceSeq bool          // Truncate: then advance the sequence past its old value, like a rolled-back import
 	Settings   string        // server settings for a Settings fault
@@ -91,15 +93,15 @@ func (f Fault) String() string {
 var deck = []Kind{
 	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut, Rewind,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
-	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause, Isolate, Vanish,
+	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause, Isolate, Vanish, PowerCut,
 }
 
-// deckOf returns the deck for a number of NATS servers. A cluster gets Replace in place of Wipe.
+// deckOf returns the deck for a number of NATS servers. A cluster gets Replace in place of Wipe and PowerCut.
 func deckOf(cluster int) []Kind {
 	if cluster == 1 {
 		return slices.Clone(deck)
 	}
-	return append(slices.DeleteFunc(slices.Clone(deck), func(k Kind) bool { return k == Wipe }), Replace, Replace, Replace)
+	return append(slices.DeleteFunc(slices.Clone(deck), func(k Kind) bool { return k == Wipe || k == PowerCut }), Replace, Replace, Replace)
 }
 
 // Kinds returns all kinds of faults that apply to the given number of NATS servers.
@@ -182,7 +184,7 @@ func (k Kind) targets(cluster int) []string {
 			links = append(links, p+"/"+postgresServer)
 		}
 		return links
-	case Full, Wipe:
+	case Full, Wipe, PowerCut:
 		return []string{natsServer}
 	case Hold:
 		return writers
@@ -231,6 +233,9 @@ func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fau
 				changes[server]++
 			}
 			busy[faultDomain(f.Target)] = f.At + f.For + time.Second
+			if kind == PowerCut { // the time that it loses must pass first
+				busy[natsServer] += f.Size
+			}
 			f.For = min(f.For, duration-f.At)
 			plan = append(plan, f)
 		}
@@ -263,6 +268,9 @@ func draw(r *rand.Rand, kind Kind) Fault {
 		f.AdvanceSeq = r.IntN(2) == 0
 	case Kill, Wipe, Replace, Failover:
 		f.For = length(time.Second, 4*time.Second, 10*time.Second)
+	case PowerCut:
+		f.For = length(time.Second, 4*time.Second, 10*time.Second)
+		f.Size = 2*time.Second + length(4*time.Second, 8*time.Second, 15*time.Second)
 	case Stop:
 		f.For = length(3*time.Second, 12*time.Second, 30*time.Second)
 	case Cut, Hang:

@@ -33,6 +33,7 @@ type Receipt struct {
 	Arrived   time.Time // the first request
 	Accepted  time.Time // the first 200 response; zero if there was none
 	Successes int
+	Last      time.Time // the last 200 response
 }
 
 // A receiver is the HTTP server behind all endpoints. It records every webhook, and fails the first request for one
@@ -56,8 +57,9 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)
 	} else {
 		receipt.Successes++
+		receipt.Last = time.Now()
 		if receipt.Successes == 1 {
-			receipt.Accepted = time.Now()
+			receipt.Accepted = receipt.Last
 		}
 	}
 	r.ledger[hook] = receipt

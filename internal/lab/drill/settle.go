@@ -75,9 +75,7 @@ func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (le
 			open, err = d.servers.pendingOutcomes(ctx)
 		}
 		if err == nil && open == 0 {
-			var missing []time.Time
-			missing, err = d.missingWebhooks(ctx)
-			open = len(missing) + len(d.wipesToRestore())
+			open, err = d.openWebhooks(ctx)
 		}
 		switch {
 		case ctx.Err() != nil:

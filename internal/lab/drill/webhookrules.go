@@ -18,14 +18,15 @@ type WebhookCounts struct {
 }
 
 // checkWebhooks compares the received webhooks with the committed events. Each endpoint must accept every event of its
-// consumer within maxWebhookDelay, and get no other event. An ordered endpoint must not get an event before it has
-// accepted the previous event, unless that event had to be replayed after a wipe, or refilled after a full stream.
+// consumer within maxWebhookDelay, and get no other event. An ordered endpoint must end on each aggregate's newest
+// event. It must not get an event before it has accepted the previous one, unless NATS may have lost that one.
 func (o *oracle) checkWebhooks() (n WebhookCounts) {
 	if o.e.Webhooks == nil {
 		return n
 	}
 	for _, e := range endpoints {
 		previous := map[string]Order{} // by aggregate; Orders are sorted
+		last := map[string]Order{}     // by aggregate: the event that the endpoint has accepted last
 		for _, order := range o.e.Orders {
 			row, stored := o.rows[order.EventID]
 			if order.Consumer != e.consumer || !stored || row.Status == "skipped" {
@@ -43,6 +44,9 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 			if delay > maxWebhookDelay {
 				o.addFinding("webhook", order.EventID, "took %s to endpoint %s", delay.Round(time.Second), e.name)
 			}
+			if !receipt.Last.Before(o.e.Webhooks[Webhook{e.name, last[order.Aggregate].EventID}].Last) {
+				last[order.Aggregate] = order
+			}
 			ahead, follows := previous[order.Aggregate]
 			previous[order.Aggregate] = order
 			accepted := o.e.Webhooks[Webhook{e.name, ahead.EventID}].Accepted
@@ -54,6 +58,11 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 			if receipt.Arrived.Before(accepted) {
 				o.addFinding("webhook-order", order.EventID, "(number %d of %s) reached endpoint %s %s before that accepted event %s ahead of it",
 					order.N, order.Aggregate, e.name, accepted.Sub(receipt.Arrived), ahead.EventID)
+			}
+		}
+		for aggregate, newest := range previous {
+			if end := last[aggregate]; e.ordered && end.EventID != newest.EventID {
+				o.addFinding("webhook-end", end.EventID, "(number %d of %s) was the last that endpoint %s accepted, not number %d", end.N, aggregate, e.name, newest.N)
 			}
 		}
 	}

@@ -127,14 +127,13 @@ func checkTraces(w *world) {
 }
 
 // namesOnlyLosses reports whether the overview has only what no repair of the simulator brings back: a tap's gap, the
-// endpoint or pause that a wipe has taken, or the order of a type that a subscriber has added.
+// pause that a wipe has taken, or the order of a type that a subscriber has added.
 func (w *world) namesOnlyLosses(f *facts, o client.Overview) bool {
 	explained := map[string]bool{
 		"subscription_missed": slices.ContainsFunc(w.readers, func(r *reader) bool {
 			return r.owner != nil && slices.ContainsFunc(w.events, func(e *event) bool { return w.mayBeDropped(f, r, e) })
 		}),
 		"topic_late_history": slices.ContainsFunc(w.readers, func(r *reader) bool { return w.isOrdered(r) && w.gotHistoryApart(f, r) }),
-		"check_admin.backup": w.wipedSince(w.began) && slices.ContainsFunc(w.features, func(f *feature) bool { return f.name == "webhooks" }),
 		"check_admin.pauses": w.wipedSince(w.began) && len(stateOf[pauseState](w).pauses) > 0,
 	}
 	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool {

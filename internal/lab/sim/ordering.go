@@ -104,7 +104,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	earlier := filter(runsA, func(run run) bool { return !run.began.After(second.began) })
 	gaveUp := slices.ContainsFunc(earlier, func(run run) bool { return run.attempt > 0 && run.attempt >= run.last }) || a.Script == "poison" || a.Script == "bad" ||
 		len(earlier) >= maxAttempts && (r.name == "hook" || w.kills.Load() > 0)
-	if !w.checks("order", gaveUp && !r.holds || r.owner != nil && w.mayBeDropped(f, r, a) || w.mayBeOvertaken(f, r, a), r.name, a.Mark, b.Mark) {
+	if !w.checks("order", gaveUp && !r.holds || r.owner != nil && w.mayBeDropped(f, r, a) || w.awaitsHookRepair(r, a) || w.mayBeOvertaken(f, r, a), r.name, a.Mark, b.Mark) {
 		return
 	}
 	place := func(e *event) int {

@@ -17,7 +17,7 @@ import (
 // ten attempts take, which must exhaust no event.
 var ownerHooks = feature{
 	name: "owner-hooks", needs: []string{"webhooks"},
-	excludes: []string{"nats-wipes", "nights"}, // a wipe takes the endpoint, and a night may end its RetryFor
+	excludes: []string{"nights"}, // a night may end its RetryFor
 	ops:      []op{{"book-courier {new} in={outbox} down={0s|20s|6m}", 1, bookCourier}},
 	booted: func(w *world) {
 		if w.process("sender1") != nil {

@@ -65,7 +65,7 @@ func (w *world) readyAt(f *facts, r *reader, e *event, until time.Time) time.Tim
 
 // holdups lists the spans in which an event has a reason to wait for a reader.
 func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
-	list := slices.Concat(w.troublesOnTheWay(r, e, ready), w.waitsForRuns(f, r, e), w.waitsForWriters(e), w.waitsForRepairs(r, e), w.standstills(f, r))
+	list := slices.Concat(w.troublesOnTheWay(r, e, ready), w.waitsForRuns(f, r, e), w.waitsForWriters(e), w.waitsForRepairs(r, e), w.standstills(f, r), w.hookRepairs(r))
 	if r.once {
 		list = append(list, w.poolHoldups(f)...)
 	}

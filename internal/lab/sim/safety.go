@@ -80,7 +80,7 @@ func (w *world) mayRepeat(f *facts, r *reader, e *event, success time.Time) bool
 	unsettledAtWipe := slices.ContainsFunc(*stateOf[wipes](w), func(at time.Time) bool {
 		return at.After(success) && w.delayed(success, reported, "relay-"+e.outbox.name)
 	})
-	return unsettledAtWipe || w.hit(ready, reported, who...)
+	return unsettledAtWipe || w.mayBeResent(f, r, e, success) || w.hit(ready, reported, who...)
 }
 
 // checkAttempts: no event is given up before it has used its attempts, or is called a crash without one.

@@ -40,11 +40,48 @@ var webhooks = feature{
 	start:  startWebhooks,
 	booted: createEndpoint,
 	repair: func(w *world) {
-		if r := w.reader("hook"); r != nil && r.stopped == "disabled" {
-			w.switchEndpoint(w.admin(w.databases[0]), true)
+		for r, began := w.reader("hook"), time.Now(); r != nil && r.stopped == "disabled" && time.Since(began) < hookRepair; {
+			if !w.switchEndpoint(w.admin(w.databases[0]), true) { // a wipe may have taken it
+				time.Sleep(3 * time.Second)
+			}
 		}
-		w.clearRefillReport()
 	},
+}
+
+// hookRepair is how long admin servers may take to bring an endpoint and its events back after a wipe.
+const hookRepair = time.Minute
+
+// hookRepairs lists the spans in which a wipe may keep an endpoint's events from its queue.
+func (w *world) hookRepairs(r *reader) (list []span) {
+	if r.name != "hook" {
+		return nil
+	}
+	for _, at := range *stateOf[wipes](w) {
+		repair := span{from: at, to: at.Add(hookRepair)}
+		for _, s := range slices.SortedFunc(slices.Values(w.troublesOf("admin", "relay", "sender")), func(a, b span) int { return a.from.Compare(b.from) }) {
+			if end := cmp.Or(s.to, time.Now()).Add(hookRepair); s.overlaps(repair.from, repair.to) && end.After(repair.to) {
+				repair.to = end
+			}
+		}
+		list = append(list, repair)
+	}
+	return list
+}
+
+// awaitsHookRepair reports whether an event was written while a wipe kept it from an endpoint's queue.
+func (w *world) awaitsHookRepair(r *reader, e *event) bool {
+	return slices.ContainsFunc(w.hookRepairs(r), func(s span) bool { return s.overlaps(e.written, e.entered()) })
+}
+
+// mayBeResent reports whether a wipe may make an endpoint get an event again: Postgres knows only from when its events
+// waited a few seconds earlier.
+func (w *world) mayBeResent(f *facts, r *reader, e *event, success time.Time) bool {
+	const checkpointAge = 30 * time.Second
+	return slices.ContainsFunc(w.hookRepairs(r), func(repair span) bool {
+		saved := repair.from.Add(-checkpointAge)
+		waits := func(other *event) bool { return other.written.Before(success) && w.mayStillWait(f, r, other, saved) }
+		return success.Before(repair.to) && (success.After(saved) || w.delayed(e.written, repair.from, "admin") || slices.ContainsFunc(w.events, waits))
+	})
 }
 
 type hookState struct {
@@ -68,8 +105,9 @@ func startWebhooks(w *world) {
 		outlasted := slices.ContainsFunc(state.disabled, func(s *span) bool { // an endpoint keeps its events as long as the outbox does
 			return s.overlaps(e.written, time.Now()) && cmp.Or(s.to, time.Now()).Add(aftermath).Sub(e.written) > w.settings.duration("retention")
 		})
-		lagged := (w.delayed(e.written, time.Now(), "sender") || w.shaken(e.written, time.Now(), "stream") || w.wipedSince(e.written)) && w.mayBeDropped(f, w.reader("hook"), e)
-		if state.id == "" || e.written.Before(state.created) || w.wipedBetween(w.began, e.entered().Add(aftermath)) || outlasted || lagged || len(w.twins(w.reader(consumer), e)) > 0 {
+		lagged := w.delayed(e.written, time.Now(), "sender") || w.shaken(e.written, time.Now(), "stream")
+		purged := time.Since(e.written) > w.settings.duration("retention") && (lagged && w.mayBeDropped(f, w.reader("hook"), e) || w.awaitsHookRepair(w.reader("hook"), e))
+		if state.id == "" || e.written.Before(state.created) || outlasted || purged || len(w.twins(w.reader(consumer), e)) > 0 {
 			return min(d, may)
 		}
 		return d
@@ -148,18 +186,6 @@ func (w *world) receive(conn net.Conn) {
 	}
 }
 
-// clearRefillReport does what the overview asks for once the stream has dropped an ordered endpoint's events.
-func (w *world) clearRefillReport() {
-	id, api := stateOf[hookState](w).id, w.admin(w.databases[0])
-	mayHaveDropped := w.settings.duration("stream-retention") < time.Hour || w.shaken(w.began, time.Now(), "stream")
-	if id == "" || w.settings["hook-ordered"] != "yes" || !mayHaveDropped {
-		return
-	}
-	if e, err := api.GetWebhookEndpoint(call(), id); err == nil && e.Enabled && !e.UnorderedSince.IsZero() && e.LostSince.IsZero() {
-		w.switchEndpoint(api, true)
-	}
-}
-
 func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 	r, state := w.reader("hook"), stateOf[hookState](w)
 	if r == nil || r.stopped == "paused" {
@@ -175,7 +201,7 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 	}
 	before := w.observe()
 	_, err := api.EnableWebhookEndpoint(call(), state.id, client.Action{})
-	if err == nil || w.wipedSince(w.began) && refused(err) { // only `topology restore` brings an endpoint back
+	if err == nil {
 		if r.stopped != "" && w.hookMayBeRefilled() { // a refill covers whole seconds, and comes after newer events
 			r.holdUp().endIn(aftermath)
 			w.resend(before, r)

@@ -45,6 +45,14 @@ func (n Names) QueueSubject(name string) string {
 	return n.prefix + ".hooks." + strings.TrimPrefix(name, QueuePrefix)
 }
 
+// WitnessSubject returns the subject of an outbox's witness in the queues' stream.
+func (n Names) WitnessSubject(source string) string { return n.QueueSubject("witness-" + source) }
+
+// WitnessOf is the inverse of [Names.WitnessSubject].
+func (n Names) WitnessOf(subject string) (source string, ok bool) {
+	return strings.CutPrefix(subject, n.WitnessSubject(""))
+}
+
 // Failures returns the name of the stream that logs failed requests. It is separate so that successful requests cannot
 // evict them.
 func (n Names) Failures() string { return strings.ToUpper(n.prefix) + "_WEBHOOK_FAILURES" }

@@ -423,7 +423,7 @@
     - "events that waited for a webhook endpoint were purged and are not sent"
   note: "Tell the partner, and raise the retention."
 - lines:
-    - "a refill cannot give a webhook endpoint all its events in order"
+    - "a refill may lack events of a webhook endpoint, because the outbox has purged them"
   note: "See [Refills](docs/operating/webhooks.md#refills)."
 - lines:
     - "the events of tenants' webhook endpoints wait until an admin server has stored their types: start one"
@@ -539,6 +539,8 @@
   note: "Add one of the person's `groups` to `--admin-groups`. If that field is empty, check `--admin-oidc-groups-claim` and the scopes."
 - lines:
     - "NATS has lost tokens, rules or webhook endpoints: run jetmesh topology restore"
+    - "NATS has lost waiting webhooks: they are sent again from the outbox"
+    - "restored the webhook endpoints that NATS had lost"
     - "NATS has lost the pauses of subscribers: run jetmesh recover"
   note: "See [A lost NATS store](docs/operating/runbook.md#a-lost-nats-store)."
 - lines:

@@ -149,7 +149,8 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 		return err
 	}
 	batch := r.lease.fenced(3 * time.Second)
-	batch.Queue(r.cfg.Schema.SQL(`update {{schema}}.meta set stream_created = $1 where stream_created is distinct from $1`), created)
+	batch.Queue(r.cfg.Schema.SQL(`update {{schema}}.meta set stream_created = $1, retention = $2::float8 * interval '1 s'
+		where (stream_created, retention) is distinct from ($1, $2::float8 * interval '1 s')`), created, r.cfg.Retention.Seconds())
 	if err := r.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("record the state of the events stream: %w", err)
 	}

@@ -26,7 +26,8 @@ create table {{schema}}.meta (
     -- By consumer: a time by which all of its purged events were settled that had been written, not published.
     purged_written   jsonb not null default '{}',
     keep_payloads    text, -- a sharedpayload.Mode; null if no copy has ever shared its payload
-    reviewed_at      timestamptz -- when `jetmesh recover` last listed the vanished events, by the mesh's clock
+    reviewed_at      timestamptz, -- when `jetmesh recover` last listed the vanished events, by the mesh's clock
+    retention        interval -- of settled rows, as the latest relay was configured
 ) with (fillfactor = 20); -- updated all the time: room for new versions in the one page
 
 -- Each write needs two facts from the row of meta, which the relay updates every second. While an old snapshot is open, the row's

@@ -189,7 +189,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	setVariable(t, "JETMESH_BACKUP_KEY", otherBackupKey)
 	m.expect(exitFailure, "encrypted with another key", "were not restored", "topology restore")
 	setVariable(t, "JETMESH_BACKUP_KEY", backupKey)
-	said = m.expect(exitOK, "(acme)", "", "topology restore")
+	m.expect(exitOK, "(on-call)", "", "topology restore")
 
 	meshtest.Await(t, "the old token to be good", func() bool { return m.status(good) == 200 })
 	if status := m.status(revoked); status != 401 {
@@ -214,47 +214,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	m.Run("runner of endpoints", runner.Run)
 	id := m.Write(meshtest.Event("orders"))[0].Row.ID
 	meshtest.Await(t, "the endpoint to have a signed event", func() bool { return signed.has(id) })
-
-	replay := "webhooks resend " + m.idOf("acme", "webhooks ls")
-	_, times, found := strings.Cut(said, "\njetmesh "+replay)
-	times, _, _ = strings.Cut(times, "\n")
-	if !found || !strings.Contains(said, "were waiting are lost") || !strings.Contains(times, "--all-outboxes") {
-		t.Fatalf("restore said:\n%s", said)
-	}
-	m.expect(exitOK, "", "", replay+times+" --yes")
 	meshtest.Await(t, "the webhook that was waiting", func() bool { return signed.has(waiting) })
-}
-
-func TestReplayAfterARollbackEndsAtTheRestore(t *testing.T) {
-	t.Parallel()
-	m := lossy(t, backupKey)
-	earlier := filepath.Join(t.TempDir(), "earlier")
-	restart := func(meanwhile func() error) {
-		t.Helper()
-		before := m.NC.Stats().Reconnects
-		m.server.Kill()
-		if err := errors.Join(meanwhile(), m.server.Restart(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-		meshtest.Await(t, "the connection to be back", func() bool { return m.NC.Stats().Reconnects > before && m.NC.IsConnected() })
-	}
-	restart(func() error { return os.CopyFS(earlier, os.DirFS(m.store)) })
-	events, err := m.admin.Service.Mesh.Events(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	meshtest.Await(t, "the stream to be older than the range's precision", func() bool { return time.Since(events.CachedInfo().Created) > 2*time.Second })
-	m.expect(exitOK, "was created", "", "webhooks create --name acme --subscriber orders --url https://hooks.example.com/in")
-	meshtest.Await(t, "the endpoint's copy", func() (copied bool) {
-		err := m.Pool.QueryRow(t.Context(), `select exists (select from mesh.admin_backup where key like 'endpoint.%')`).Scan(&copied)
-		return err == nil && copied
-	})
-	restart(func() error { return errors.Join(os.RemoveAll(m.store), os.CopyFS(m.store, os.DirFS(earlier))) })
-
-	said := m.expect(exitOK, "(acme)", "", "topology restore")
-	if times := regexp.MustCompile(`--since (\S+) --until (\S+)`).FindStringSubmatch(said); times == nil || times[1] >= times[2] {
-		t.Errorf("want a replay with --since before --until, got:\n%s", said)
-	}
 }
 
 const receiverSecret = "s3cr3t of the receiver"

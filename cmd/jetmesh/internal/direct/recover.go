@@ -27,8 +27,8 @@ type recoverCall struct {
 	store storeRecovery
 	opts  recovery.Options
 
-	yes, dryRun, accept, decline bool
-	patience                     time.Duration
+	yes, dryRun, accept bool
+	patience            time.Duration
 
 	adoption outbox.Adoption
 	plan     recovery.Report // as it was before the repair
@@ -96,21 +96,18 @@ It exits with 6 if events still wait or something cannot be repaired, except in 
 	flags.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "show what was found, and change nothing")
 	flags.BoolVar(&c.accept, "accept", false, "end the alarm of this database's lost effects, without a repair or the rest of one")
-	flags.BoolVar(&c.decline, "decline-replays", false, "end the alarms of the webhook replays that are owed, and send nothing")
 	flags.StringVar(&since, "since", "", "time to which the database went back, if NATS has lost its data too: 2026-01-31T08:00:00Z, or how long ago, like 2h")
 	flags.DurationVar(&c.patience, "wait", 30*time.Second, "how long to wait for a repair that makes no progress")
 	s.Admin.Output.Register(cmd)
-	settings.CommandLineOnly(cmd, "yes", "dry-run", "accept", "decline-replays", "since", "wait")
+	settings.CommandLineOnly(cmd, "yes", "dry-run", "accept", "since", "wait")
 	c.store.addFlags(cmd)
 	return withReason(cmd)
 }
 
-func (c *recoverCall) givesUp() bool { return c.accept || c.decline }
-
 func (c *recoverCall) checkFlags() error {
 	switch {
-	case c.givesUp() && (c.dryRun || !c.opts.Since.IsZero()):
-		return settings.NewUsageError(errors.New("--accept and --decline-replays repair nothing: leave out --dry-run and --since"))
+	case c.accept && (c.dryRun || !c.opts.Since.IsZero()):
+		return settings.NewUsageError(errors.New("--accept repairs nothing: leave out --dry-run and --since"))
 	case c.opts.Since.After(time.Now()):
 		return settings.NewUsageError(errors.New("--since is in the future: give the time of the backup"))
 	}
@@ -123,7 +120,7 @@ func (c *recoverCall) run(ctx context.Context) error {
 	}
 	needed := c.result.IsCopy || c.result.Store.needsRepair() || c.report.Needed() || c.result.Vanished.ForgottenUndos() > 0
 	switch {
-	case c.givesUp():
+	case c.accept:
 		return c.giveUp(ctx)
 	case needed && !c.dryRun:
 		if err := c.repair(ctx); err != nil {
@@ -162,7 +159,7 @@ func (c *recoverCall) inspect(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if c.result.IsCopy && !c.givesUp() {
+	if c.result.IsCopy && !c.accept {
 		if c.adoption, err = c.op.Adoption(ctx); err != nil {
 			return err
 		}
@@ -182,7 +179,7 @@ func (c *recoverCall) inspectDatabase(ctx context.Context) (err error) {
 		return err
 	}
 	c.plan = c.report
-	if c.givesUp() {
+	if c.accept {
 		return nil
 	}
 	c.result.Vanished, err = recovery.FindVanished(ctx, c.op, c.plan.WentBackTo)
@@ -298,17 +295,12 @@ func (c *recoverCall) hasWaited() bool {
 	return slices.ContainsFunc(c.plan.Subscribers, func(s recovery.Subscriber) bool { return s.Waits })
 }
 
-// giveUp accepts the database's losses, declines the owed replays, or both.
+// giveUp accepts the database's losses.
 func (c *recoverCall) giveUp(ctx context.Context) error {
-	if !c.accept {
-		c.report = recovery.Report{}
-	}
-	if !c.decline {
-		c.result.Store = storeState{}
-	}
-	losses, replays := len(c.report.Subscribers), len(c.result.Store.OwedReplays)
+	c.result.Store = storeState{}
+	losses := len(c.report.Subscribers)
 	accepts := losses > 0 || !c.report.WentBackTo.IsZero() || c.report.Alarms
-	if losses+replays > 0 && !c.yes {
+	if losses > 0 && !c.yes {
 		c.printFindings(c.cmd.ErrOrStderr())
 		if err := confirm(c.cmd, "What is missing stays missing, and no alarm tells of it. Go on?"); err != nil {
 			return err
@@ -320,20 +312,10 @@ func (c *recoverCall) giveUp(ctx context.Context) error {
 			return err
 		}
 	}
-	if replays > 0 {
-		err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, client.AuditEntry{Action: "declineReplays"}, func() (err error) {
-			replays, err = declineReplays(ctx, c.op.Mesh)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
 	if c.s.Admin.Output == "json" {
-		return settings.PrintJSON(c.cmd.OutOrStdout(), map[string]int{"accepted": losses, "declinedReplays": replays})
+		return settings.PrintJSON(c.cmd.OutOrStdout(), map[string]int{"accepted": losses})
 	}
-	_, err := fmt.Fprintf(c.cmd.OutOrStdout(), "accepted the losses of %s, and declined %s\n",
-		quantity.Grouped(losses, "subscriber"), quantity.Grouped(replays, "webhook replay"))
+	_, err := fmt.Fprintf(c.cmd.OutOrStdout(), "accepted the losses of %s\n", quantity.Grouped(losses, "subscriber"))
 	return err
 }
 
@@ -344,7 +326,7 @@ func (c *recoverCall) finish() error {
 	r.Warnings = c.plan.Warnings
 	c.report = c.report.Against(c.plan)
 	r.Subscribers = append([]recovery.Subscriber{}, c.report.Subscribers...)
-	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored)+len(r.Store.OwedReplays) == 0
+	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored) == 0
 	r.MoreMayHaveVanished = r.Vanished.Trimmed || r.Vanished.HasSent && !c.opts.Since.IsZero()
 	sentOnce := r.Vanished.Count == 0 && !r.Vanished.RepeatsUnrecognised() && !r.MoreMayHaveVanished
 	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && sentOnce && len(r.Clashes) == 0

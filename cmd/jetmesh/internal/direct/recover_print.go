@@ -195,16 +195,6 @@ func (c *recoverCall) printFindings(w io.Writer) {
 	c.printClashes(w)
 	c.printRepeats(w)
 	c.printFlows(w)
-	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
-		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
-			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --decline-replays.")
-		for _, r := range replays {
-			if r.Unsent != "" {
-				say(w, "Endpoint %s has had its replay, but %s. Tell the partner. This command only ends the alarm:", r.Endpoint, r.Unsent)
-			}
-			fmt.Fprintln(w, r.Command)
-		}
-	}
 }
 
 func (c *recoverCall) printNotRepaired(w io.Writer) {

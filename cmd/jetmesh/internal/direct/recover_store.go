@@ -6,16 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -35,23 +32,13 @@ func (r *storeRecovery) addFlags(cmd *cobra.Command) {
 
 // A storeState says what NATS lacks. It is zero on a healthy mesh.
 type storeState struct {
-	MissingStreams []string     `json:"missingStreams,omitempty"`
-	Entries        int          `json:"entries,omitempty"`     // tokens, rules and endpoints that NATS lacks or has outdated
-	Restored       int          `json:"restored,omitempty"`    // entries that the repair has brought back, also without their secrets
-	NotRestored    []string     `json:"notRestored,omitempty"` // a sentence for each entry that a repair leaves missing or without its secrets
-	OwedReplays    []owedReplay `json:"owedReplays,omitempty"`
+	MissingStreams []string `json:"missingStreams,omitempty"`
+	Entries        int      `json:"entries,omitempty"`     // tokens, rules and endpoints that NATS lacks or has outdated
+	Restored       int      `json:"restored,omitempty"`    // entries that the repair has brought back, also without their secrets
+	NotRestored    []string `json:"notRestored,omitempty"` // a sentence for each entry that a repair leaves missing or without its secrets
 
 	LostPauses     []backup.Pause `json:"lostPauses,omitempty"`
 	RestoredPauses []backup.Pause `json:"restoredPauses,omitempty"`
-}
-
-// An owedReplay is a period in which a webhook endpoint may have lost waiting events.
-type owedReplay struct {
-	Endpoint string    `json:"endpoint"` // its id
-	Since    time.Time `json:"since"`
-	Until    time.Time `json:"until"`
-	Command  string    `json:"command"`          // the line to paste
-	Unsent   string    `json:"unsent,omitempty"` // if set, the replay was made, and Command only ends its alarm
 }
 
 // needsRepair reports whether streams, entries or pauses are missing.
@@ -59,7 +46,7 @@ func (st storeState) needsRepair() bool {
 	return len(st.MissingStreams)+st.Entries+len(st.LostPauses) > 0
 }
 
-// inspect changes nothing, and needs no stream. A replay is owed only once its endpoint is restored.
+// inspect changes nothing, and needs no stream.
 func (r *storeRecovery) inspect(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (st storeState, err error) {
 	if err := r.streams.check(false); err != nil {
 		return st, err
@@ -110,11 +97,7 @@ func (st *storeState) addUnfinished(ctx context.Context, m *mesh.Mesh) error {
 			st.NotRestored = append(st.NotRestored, lacksSecrets(backup.Endpoint, e.ID, e.Name))
 		}
 	}
-	owed, err := owedreplay.Of(m).List(ctx)
-	for _, r := range owed {
-		st.OwedReplays = append(st.OwedReplays, owedReplay{Endpoint: r.Endpoint, Since: r.Since, Until: r.Until, Command: r.Command(), Unsent: r.Unsent()})
-	}
-	return err
+	return nil
 }
 
 // isMasked reports whether a stored URL came from a copy without secrets.
@@ -212,13 +195,4 @@ func splitTopologyErrors(err error) (wrong []*mesh.TopologyError, rest error) {
 		rest = errors.Join(rest, other)
 	}
 	return wrong, rest
-}
-
-// declineReplays ends the owed replays of all endpoints, without sending anything.
-func declineReplays(ctx context.Context, m *mesh.Mesh) (declined int, err error) {
-	declined, err = owedreplay.Of(m).Decline(ctx)
-	if errors.Is(err, jetstream.ErrStreamNotFound) { // nothing is owed before the repair
-		return 0, nil
-	}
-	return declined, err
 }

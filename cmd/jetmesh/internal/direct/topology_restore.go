@@ -3,8 +3,6 @@ package direct
 import (
 	"context"
 	"fmt"
-	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +10,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
@@ -74,7 +71,7 @@ The admin server keeps a copy of them in its database. Entries that are current 
 command can be repeated. A token that was revoked comes back revoked, an endpoint that was disabled stays so.
 Subscribers that have lost their pause are paused again.
 If NATS was restored from a backup, the command repeats the changes and deletions since that backup.
-Webhooks that were waiting are lost with the store: it prints the commands that send them again.
+Admin servers restore the endpoints by themselves too, and send their waiting events again.
 
 It needs the streams (jetmesh topology apply), the admin user of nats.conf, the owner of the schema in Postgres, and the
 admin server's --backup-key, which has encrypted the secrets.`,
@@ -90,10 +87,9 @@ admin server's --backup-key, which has encrypted the secrets.`,
 				if err := outboxaccess.Private.RefuseReplaced(ctx, op); err != nil {
 					return toAPIError(err)
 				}
-				all, failed, restored := 0, 0, map[string]bool{}
+				all, failed := 0, 0
 				report := func(r backup.Restored) {
 					all++
-					restored[r.ID] = r.Err == nil && !r.Outdated
 					what := fmt.Sprintf("%-8s %s (%s)", r.Kind, r.ID, operate.Printable(r.Name))
 					switch {
 					case r.Err != nil:
@@ -112,9 +108,6 @@ admin server's --backup-key, which has encrypted the secrets.`,
 					all++
 					fmt.Fprintf(cmd.OutOrStdout(), "restored %-8s %s (until %s)\n", "pause", p.Subscriber, operate.Time(p.Until))
 				}
-				if err == nil {
-					err = printReplayCommands(ctx, cmd.OutOrStdout(), m, restored)
-				}
 				switch {
 				case err != nil:
 					return err
@@ -129,23 +122,4 @@ admin server's --backup-key, which has encrypted the secrets.`,
 	}
 	flags.add(cmd)
 	return withReason(cmd)
-}
-
-// printReplayCommands prints the commands that resend the lost webhooks of the restored endpoints.
-func printReplayCommands(ctx context.Context, out io.Writer, m *mesh.Mesh, restored map[string]bool) error {
-	owed, err := owedreplay.Of(m).List(ctx)
-	owed = slices.DeleteFunc(owed, func(r *owedreplay.Replay) bool { return !restored[r.Endpoint] })
-	if err != nil || len(owed) == 0 {
-		return err
-	}
-	fmt.Fprint(out, `
-The webhooks that were waiting are lost. To send them again from the rows, run these commands.
-They also repeat what was delivered in that time: set --since to when the endpoint last had no
-backlog, if you know it.
-
-`)
-	for _, r := range owed {
-		fmt.Fprintln(out, r.Command())
-	}
-	return nil
 }

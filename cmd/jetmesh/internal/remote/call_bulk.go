@@ -76,8 +76,8 @@ type batch struct {
 
 	leaveOutOvertaken func() // changes both requests; only for replays of events and dead letters
 
-	// startsEmpty reports whether to start a job even if nothing matches, because only a job ends a replay that an
-	// endpoint is owed. It may be nil.
+	// startsEmpty reports whether to start a job even if nothing matches, because only a job ends an endpoint's report
+	// of missed events. It may be nil.
 	startsEmpty func(context.Context) bool
 }
 

@@ -131,7 +131,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("failing since", e.FailingSince)
 	t.Field("paused until", e.PausedUntil)
 	t.Field("may lack events since", e.LostSince)
-	t.Field("out of order since", e.UnorderedSince)
+	t.Field("waiting events are purged from", e.PurgeAt)
 	switch waiting := quantity.Grouped(e.Waiting, "event"); {
 	case e.WaitingUnknown:
 		t.Field("waiting", "unknown")

@@ -158,7 +158,7 @@ func (c *adminCall) resendEvents(name string, events []string, flags *actionFlag
 	})
 }
 
-// hasMissed reports whether an endpoint's health says that it has missed events, as it does while a replay is owed.
+// hasMissed reports whether an endpoint's health says that it has missed events.
 func (c *adminCall) hasMissed(ctx context.Context, endpoint string) bool {
 	e, err := c.GetWebhookEndpoint(ctx, endpoint)
 	if err != nil || e.Health == nil || e.Health.Conditions == nil {

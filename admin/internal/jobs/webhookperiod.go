@@ -5,39 +5,66 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"jetmesh/internal/owedreplay"
+	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
-// noteReplayMade credits a webhook replay against the one that its endpoint may be owed, if it has sent every event.
-func (w *worker) noteReplayMade(ctx context.Context) error {
-	if w.doc.Period == nil || w.doc.Replayed < w.doc.Total {
+// A Period describes a replay to a webhook endpoint. It is stored; keep its JSON.
+type Period struct {
+	Endpoint     string `json:"endpoint"`               // the endpoint's id
+	CoversMissed bool   `json:"coversMissed,omitempty"` // it has the events that were missed before the endpoint's tenants were chosen
+}
+
+// noteMissedResent records that this outbox has resent the tenants' events that an endpoint has missed, if the job has
+// sent them all. The last outbox ends the report.
+func (w *worker) noteMissedResent(ctx context.Context) error {
+	p, m := w.doc.Period, w.Bucket.Mesh
+	if p == nil || !p.CoversMissed || w.doc.Replayed < w.doc.Total {
 		return nil
 	}
-	purgedUntil := func(p owedreplay.Period) (time.Time, error) {
-		e, err := endpoints.NewRegistry(w.Bucket.Mesh).Get(ctx, p.Endpoint)
-		if errors.Is(err, endpoints.ErrNotFound) {
-			return time.Time{}, nil
-		}
-		if err != nil {
-			return time.Time{}, err
-		}
-		return PurgedUntil(ctx, w.operator, &e, p.Since, p.Until)
-	}
 	return w.retryUntilDone(ctx, "note a replay", func() error {
-		own, err := w.Outbox.ReadOrLast(ctx)
-		if err != nil {
-			return err
+		own, failed := w.Outbox.ReadOrLast(ctx)
+		if failed != nil {
+			return failed
 		}
-		return owedreplay.Of(w.Bucket.Mesh).NoteMade(ctx, *w.doc.Period, own.All(), w.doc.Tenant != "", purgedUntil)
+		err := webhook.NewStates(m).ChangeUnsent(ctx, endpoints.SubscriptionOf(p.Endpoint), endpoints.StateKey, func(u *webhook.Unsent) bool {
+			if u.TenantsSince.IsZero() || u.Resent {
+				return false
+			}
+			made := slices.Compact(slices.Sorted(slices.Values(append(strings.Fields(u.ResentBy), own.All()...))))
+			u.ResentBy = strings.Join(made, " ")
+			u.Resent, failed = areAllOutboxes(ctx, m, made)
+			return failed == nil
+		})
+		return errors.Join(err, failed)
 	})
+}
+
+// areAllOutboxes reports whether every outbox that has had a relay or an admin server has one of the ids.
+func areAllOutboxes(ctx context.Context, m *mesh.Mesh, ids []string) (bool, error) {
+	announced, err := kv.Under[outboxname.Entry](ctx, kv.Open(m.JetStream(), m.Names.AdminBucket()), outboxname.EntryKey)
+	if err != nil {
+		return false, err
+	}
+	for source := range outboxname.Unique(announced) {
+		if !slices.Contains(ids, source) {
+			return false, nil
+		}
+	}
+	others, err := upkeep.OtherOutboxes(ctx, m, func(source string) bool { return slices.Contains(ids, source) })
+	return len(others) == 0, err
 }
 
 const writtenPurgedUntil = `select max((purged_written ->> c)::timestamptz) from {{schema}}.meta, unnest($1::text[]) c`

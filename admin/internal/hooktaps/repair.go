@@ -1,0 +1,137 @@
+package hooktaps
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"jetmesh/internal/hookqueue"
+	"jetmesh/webhook/endpoints"
+)
+
+// repair adds a gap to each queue that may have lost events, and updates v. It returns the waits of the endpoints that
+// NATS has lost too, which get their gaps once they are restored.
+func (w *watcher) repair(ctx context.Context, last *checkpoint, witness hookqueue.Witness, inDoubt bool, v *view) (owed map[string]wait, err error) {
+	owed = map[string]wait{}
+	since := map[*endpoints.Endpoint]time.Time{}
+	for _, e := range v.list {
+		if inDoubt || last.Waits[endpoints.SubscriptionOf(e.ID)].Owed {
+			since[e] = last.lostFrom(e, witness)
+		}
+	}
+	if inDoubt || last.owes() {
+		if owed, err = w.lostEndpoints(ctx, last, v.list); err != nil {
+			return nil, err
+		}
+	}
+	if len(since) == 0 {
+		return owed, nil
+	}
+	sources, err := w.allOutboxes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// An outbox without an admin server repairs nothing. A gap says so, and waits for one.
+	unwatched := slices.DeleteFunc(slices.Clone(sources[1:]), func(source string) bool {
+		return slices.Contains(last.Watched, source) || slices.Contains(v.depths.Witnesses, source)
+	})
+	sent, err := summarize(ctx, w.deps.Operator, since, v.routed.At)
+	if err != nil {
+		return nil, err
+	}
+	repaired := 0
+	for e, from := range since {
+		name := endpoints.SubscriptionOf(e.ID)
+		waiting, waited := last.Waits[name]
+		proven := witness.Number < last.Witness || waiting.Owed
+		gaps := slices.DeleteFunc(slices.Clone(waiting.Gaps), func(g hookqueue.Gap) bool {
+			return !from.After(g.Since) || slices.ContainsFunc(v.gaps[name], g.IsWithin)
+		})
+		for _, consumer := range e.Consumers {
+			gap := hookqueue.Gap{Consumer: consumer, Source: sources[0], Since: from, Until: v.routed.At, Lost: true}
+			if start, found := sent.firstFor(e, consumer, from); found || proven && waited { // a refill reports purged events
+				gap.Start = start
+				gaps = append(gaps, gap)
+			}
+			for _, gap.Source = range unwatched {
+				if proven {
+					gap.Start, gap.Events = 0, 1 // so that the queue counts as behind
+					gaps = append(gaps, gap)
+				}
+			}
+		}
+		for _, gap := range gaps {
+			if err := w.queues.AddGap(ctx, name, gap); err != nil {
+				return nil, err
+			}
+		}
+		if proven && len(gaps) > 0 {
+			repaired++
+		}
+	}
+	if repaired > 0 {
+		w.log.Warn().Int("endpoints", repaired).Msg("NATS has lost waiting webhooks: they are sent again from the outbox")
+	}
+	v.gaps, err = w.queues.Gaps(ctx)
+	return owed, err
+}
+
+// lostEndpoints returns the waits of the endpoints that only Postgres has.
+func (w *watcher) lostEndpoints(ctx context.Context, last *checkpoint, list []*endpoints.Endpoint) (map[string]wait, error) {
+	copies, err := w.deps.Backup.Endpoints(ctx)
+	for _, e := range list {
+		delete(copies, e.ID)
+	}
+	owed := map[string]wait{}
+	for id, e := range copies {
+		if e.Queued() {
+			owed[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
+		}
+	}
+	return owed, err
+}
+
+// owedReplayKey, followed by an endpoint's id, is the key of a replay that release 0.8 has left to an operator.
+const owedReplayKey = "owed-replay."
+
+// convertOwedReplays turns each such replay into gaps of the outboxes that have not made it.
+func (t *Reconciler) convertOwedReplays(ctx context.Context, list []*endpoints.Endpoint) error {
+	type replay struct {
+		Endpoint     string
+		Since, Until time.Time
+		Made         []string
+
+		key      string
+		revision uint64
+	}
+	var replays []replay
+	err := t.deps.Bucket.All(ctx, owedReplayKey+"*", func(key string, data []byte, revision uint64) {
+		if r := (replay{key: key, revision: revision}); json.Unmarshal(data, &r) == nil {
+			replays = append(replays, r)
+		}
+	})
+	if err != nil || len(replays) == 0 {
+		return err
+	}
+	sources, err := t.allOutboxes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range replays {
+		if i := slices.IndexFunc(list, func(e *endpoints.Endpoint) bool { return e.ID == r.Endpoint }); i >= 0 {
+			for _, source := range slices.DeleteFunc(slices.Clone(sources), func(s string) bool { return slices.Contains(r.Made, s) }) {
+				for _, consumer := range list[i].Consumers {
+					gap := hookqueue.Gap{Consumer: consumer, Source: source, Since: r.Since, Until: r.Until, Lost: true, Events: 1}
+					err = errors.Join(err, hookqueue.Of(t.deps.Mesh).AddGap(ctx, endpoints.SubscriptionOf(r.Endpoint), gap))
+				}
+			}
+		}
+		if err != nil {
+			return err
+		}
+		err = t.deps.Bucket.Remove(ctx, r.key, r.revision)
+	}
+	return err
+}

@@ -1,0 +1,127 @@
+package hookqueue
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/mesh"
+)
+
+// Routed says which events had reached their queues, or a [Gap], at one moment. It is stored; keep its JSON.
+type Routed struct {
+	At     time.Time            `json:"at"`
+	Behind map[string]time.Time `json:"behind,omitempty"` // by consumer: when its oldest unrouted event was sent
+}
+
+// Until returns the time before which all events of the consumers were routed.
+func (r Routed) Until(consumers ...string) time.Time {
+	until := r.At
+	for _, consumer := range consumers {
+		if since, behind := r.Behind[consumer]; behind && since.Before(until) {
+			until = since
+		}
+	}
+	return until
+}
+
+// A Witness is a message that the admin servers of one outbox keep in the queues' stream. A stream loses only its
+// latest messages, so if it has a Witness, it has lost no event that was routed by then. It is stored; keep its JSON.
+type Witness struct {
+	Number int64  `json:"number"`
+	Routed Routed `json:"routed"`
+
+	seq uint64
+}
+
+// Witness returns the latest witness of an outbox. It is zero if the stream has none.
+func (s Store) Witness(ctx context.Context, source string) (w Witness, err error) {
+	stream, err := s.js.Stream(ctx, s.names.Queues())
+	if err != nil {
+		return w, err
+	}
+	msg, err := stream.GetLastMsgForSubject(ctx, s.names.WitnessSubject(source))
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return w, nil
+	}
+	if err != nil {
+		return w, fmt.Errorf("mesh: read the witness of the webhook queues: %w", err)
+	}
+	_ = json.Unmarshal(msg.Data, &w) // an unreadable witness proves nothing
+	w.seq = msg.Sequence
+	return w, nil
+}
+
+// ReplaceWitness stores next, unless the stream has changed its witness since old was read. It may return [ErrFull].
+func (s Store) ReplaceWitness(ctx context.Context, source string, old, next Witness) error {
+	data, err := json.Marshal(next)
+	if err != nil {
+		return fmt.Errorf("mesh: encode the witness of the webhook queues: %w", err)
+	}
+	msg := &nats.Msg{Subject: s.names.WitnessSubject(source), Data: data, Header: nats.Header{}}
+	msg.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(old.seq, 10))
+	stream, err := s.js.Stream(ctx, s.names.Queues())
+	if err != nil {
+		return err
+	}
+	if err = s.js.PublishWithRetry(ctx, msg); natsconn.IsStreamFull(err) {
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	}
+	if err != nil || old.seq == 0 {
+		return err
+	}
+	return stream.Purge(ctx, jetstream.WithPurgeSubject(msg.Subject), jetstream.WithPurgeKeep(1))
+}
+
+// A StreamState changes with every message of the queues' stream.
+type StreamState struct {
+	// Run changes whenever the stream may have lost messages: with its leader, and when its only server restarts.
+	Run string
+	// Remote is true if that server is not the connection's. Only a failed request then shows its restart.
+	Remote bool
+
+	lastSeq, messages uint64
+}
+
+// StreamState takes one request.
+func (s Store) StreamState(ctx context.Context) (StreamState, error) {
+	stream, err := s.js.Stream(ctx, s.names.Queues())
+	if err != nil {
+		return StreamState{}, err
+	}
+	info, nc := stream.CachedInfo(), s.m.Conn()
+	st := StreamState{Run: fmt.Sprint(info.Created.UnixNano()), lastSeq: info.State.LastSeq, messages: info.State.Msgs}
+	switch c := info.Cluster; {
+	case c != nil && c.LeaderSince != nil:
+		st.Run += fmt.Sprint(" ", c.LeaderSince.UnixNano())
+	case c != nil && c.Leader != nc.ConnectedServerName():
+		st.Remote = true
+	default:
+		st.Run += " " + nc.ConnectedServerId()
+	}
+	return st, nil
+}
+
+// FirstStoredAt returns when a queue's oldest event was stored, or zero if it is empty.
+func (s Store) FirstStoredAt(ctx context.Context, name string) (time.Time, error) {
+	return s.StoredAt(ctx, Backlog{Queue: name}, 1)
+}
+
+// EventIDs lists the events in a queue, in their order.
+func (s Store) EventIDs(ctx context.Context, name string) (ids []string, err error) {
+	source := streamread.Source{JS: s.js, Stream: s.names.Queues(), Subject: s.names.QueueSubject(name), HeadersOnly: true}
+	err = source.All(ctx, func(msg *streamread.Message) bool {
+		e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message has no id
+		ids = append(ids, e.ID)
+		return true
+	})
+	return ids, err
+}

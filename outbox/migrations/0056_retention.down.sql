@@ -1,0 +1,1 @@
+alter table {{schema}}.meta drop column if exists retention;
