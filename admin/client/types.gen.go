@@ -4627,6 +4627,9 @@ type WebhookEndpoint struct {
 	// PausedUntil the receiver asked by Retry-After for no requests until then
 	PausedUntil time.Time `json:"pausedUntil,omitempty,omitzero"`
 
+	// PurgeAt when an outbox begins to purge events that still wait; set in the last quarter of its retention
+	PurgeAt time.Time `json:"purgeAt,omitempty,omitzero"`
+
 	// Queued its events wait in a queue, which is not listed among the subscriptions
 	Queued                bool  `json:"queued,omitempty,omitzero"`
 	RatePerSecond         int   `json:"ratePerSecond,omitempty,omitzero"`
@@ -4650,9 +4653,6 @@ type WebhookEndpoint struct {
 	// Tls PEM. An update without it keeps it; {} removes it
 	Tls       *WebhookTLS `json:"tls,omitempty"`
 	Transform string      `json:"transform,omitempty,omitzero"`
-
-	// UnorderedSince a refill sent the events from this time out of order; an operator clears it by enabling the enabled endpoint
-	UnorderedSince time.Time `json:"unorderedSince,omitempty,omitzero"`
 
 	// Unsent events that passed the filters of an endpoint, but that it was not allowed to get; not shown to a tenant
 	Unsent    *WebhookUnsent `json:"unsent,omitempty"`

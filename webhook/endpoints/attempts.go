@@ -140,6 +140,18 @@ func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]boo
 	})
 }
 
+// Delivered returns the ids of the events that the log shows an endpoint to have accepted, in that order.
+func (l Attempts) Delivered(ctx context.Context, endpoint string) (ids []string, err error) {
+	attempts := streamread.Source{JS: l.Mesh.JetStream(), Stream: l.Mesh.Names.AttemptsStream(), Subject: l.Mesh.Names.AttemptSubject(endpoint)}
+	err = attempts.All(ctx, func(msg *streamread.Message) bool {
+		if a := (Attempt{}); json.Unmarshal(msg.Data, &a) == nil && a.Succeeded {
+			ids = append(ids, a.EventID)
+		}
+		return true
+	})
+	return ids, err
+}
+
 // List returns up to limit of an endpoint's attempts whose Seq is below before, newest first. If before is 0, it starts
 // at the newest.
 func (l Attempts) List(ctx context.Context, endpoint string, limit int, before uint64) ([]Attempt, error) {

@@ -69,7 +69,7 @@ func TestLossOfADisabledEndpointIsNamed(t *testing.T) {
 	if _, err := states.Disable(t.Context(), subscription, endpoints.StateKey, "test", "maintenance"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := states.NoteRefill(t.Context(), subscription, endpoints.StateKey, time.Now(), time.Time{}); err != nil {
+	if _, err := states.NoteLost(t.Context(), subscription, endpoints.StateKey, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	findings := doctor.Run(t.Context(), p.cfg).Findings

@@ -46,4 +46,18 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 	}
 	expect(t, by, "webhooks full", doctor.Warning, "41 events are waiting, the oldest for 3h")
 	expect(t, by, "webhooks paused", doctor.Warning, "paused until")
+	expect(t, by, "webhooks queues", doctor.Warning, "no admin server")
+
+	must(store.ReplaceWitness(t.Context(), "test", hookqueue.Witness{}, hookqueue.Witness{Number: 1}))
+	for queue, age := range map[string]time.Duration{"hook_restarted": 0, "hook_unrepaired": time.Hour} {
+		must(store.Register(t.Context(), queue, nil))
+		must(store.AddGap(t.Context(), queue, hookqueue.Gap{Source: "test", Since: time.Now().Add(-age), Until: time.Now().Add(-age), Lost: true}))
+	}
+	_, by = examine(t, p.cfg)
+	expect(t, by, "webhooks unrepaired", doctor.Warning, "NATS may have lost some")
+	for _, name := range []string{"webhooks queues", "webhooks restarted"} {
+		if f, found := by[name]; found {
+			t.Errorf("got %+v, want no finding", f)
+		}
+	}
 }

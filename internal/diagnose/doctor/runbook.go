@@ -218,7 +218,7 @@ var descriptions = []struct {
 	}},
 	{"Other checks", []description{
 		{"webhooks", "docs/operating/runbook.md#failing-webhooks",
-			"A webhook endpoint is disabled, failing or paused, or its queue is full or late."},
+			"A webhook endpoint is disabled, failing or paused, or its queue is full or late. Or no admin server watches the queues."},
 		{"jobs.stalled", "",
 			"A bulk job has made no progress for 30 s. Start an admin server on [the job's database](docs/reference/admin-api.md#several-databases), read that server's log, or run `jetmesh jobs cancel`. The check sees jobs only as the NATS user `admin`."},
 		{"jetmesh.version", "",

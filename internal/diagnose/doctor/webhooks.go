@@ -56,8 +56,10 @@ func (e *examination) unwatchedQueues(ctx context.Context, facts *subhealth.Fact
 	if depths, err := hookqueue.Of(e.m).Depths(ctx, "*"); err != nil || len(depths.Witnesses) > 0 { // after an error, the facts are unread
 		return nil
 	}
-	return []Finding{ok("no admin server watches the queues, so a loss of NATS's data would lose waiting webhooks").
-		level(Warning, "run an admin server on each outbox whose events the endpoints get")}
+	f := ok("no admin server watches them, so a loss of NATS's data would lose waiting webhooks").
+		level(Warning, "run an admin server on each outbox whose events the endpoints get")
+	f.Subject = "queues"
+	return []Finding{f}
 }
 
 func truncateEndpoints(findings []Finding) []Finding {
