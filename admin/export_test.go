@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/bulk"
@@ -59,6 +61,16 @@ func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses
 // LookAtEndpoints does now what an admin server does every 15 seconds.
 func (a *Admin) LookAtEndpoints(ctx context.Context) {
 	_ = hooktaps.NewReconciler(a.deps, a.log).Reconcile(ctx)
+}
+
+// KeepWebhooks is the part of Run that looks after webhook endpoints.
+func (a *Admin) KeepWebhooks(ctx context.Context) error {
+	taps := hooktaps.NewReconciler(a.deps, a.log)
+	var parts errgroup.Group
+	for _, part := range []func(context.Context) error{a.Service.Backup.Run, a.peers.Run, taps.Run, taps.WatchQueues} {
+		parts.Go(func() error { return part(ctx) })
+	}
+	return parts.Wait()
 }
 
 // Knows reports whether the watch has brought a token.

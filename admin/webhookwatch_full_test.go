@@ -19,13 +19,14 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// watching runs an admin server without a socket, as fake time needs.
-func watching(t *testing.T, env *meshtest.Env) (s *admin.Service, stop func()) {
+// watching runs the parts of an admin server that look after webhooks.
+func watching(t *testing.T, env *meshtest.Env) *admin.Service {
 	a, err := admin.New(admin.Config{DB: env.Pool, Mesh: env.NewMesh(), Logger: env.Log, Anonymous: true, BackupKey: meshtest.BackupKey})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return a.Service, env.Run("admin", a.Run)
+	env.Run("admin", a.KeepWebhooks)
+	return a.Service
 }
 
 func disabledEndpoint(t *testing.T, s *admin.Service, eventType string) (id string) {
@@ -46,7 +47,7 @@ func TestEndpointAlertsBeforeItsWaitingEventsArePurged(t *testing.T) {
 		env := meshtest.New(t)
 		env.Relay(outbox.RelayConfig{Retention: 2 * time.Minute})
 		env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
-		s, _ := watching(t, env)
+		s := watching(t, env)
 		waits, idle := disabledEndpoint(t, s, "order.created"), disabledEndpoint(t, s, "order.paid")
 		runEndpoints(t, env)
 		row := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
@@ -86,7 +87,7 @@ func TestOnlyTheOriginalDatabaseRestoresEndpoints(t *testing.T) {
 		relay, stopRelay := env.Relay(outbox.RelayConfig{})
 		meshtest.Await(t, "the relay to give the outbox its id", func() bool { return relay.Stats().Active })
 		stopRelay()
-		s, _ := watching(t, env)
+		s := watching(t, env)
 		id := disabledEndpoint(t, s, "order.created")
 		comesBack := func() bool {
 			time.Sleep(5 * time.Second)

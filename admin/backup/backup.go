@@ -110,9 +110,14 @@ func (b *Backup) Run(ctx context.Context) error {
 	}
 	// A token that is revoked during an outage changes only in Postgres, and the command may end after the outage has.
 	var lastOutage atomic.Pointer[time.Time]
+	interrupted := make(chan struct{}, 1)
 	noteOutage := func() {
 		lastOutage.Store(new(time.Now()))
 		notify()
+		select {
+		case interrupted <- struct{}{}:
+		default:
+		}
 	}
 	nc := b.cfg.Mesh.Conn()
 	reconnected := nc.StatusChanged(nats.CONNECTED)
@@ -150,10 +155,12 @@ func (b *Backup) Run(ctx context.Context) error {
 			lost = n
 			b.lost.Store(&n)
 		}
+		rest := idleFactor*time.Since(began) - changeDebounce
 		if at := lastOutage.Load(); at != nil && time.Since(*at) < afterOutage {
-			wait = retryInterval
+			wait, rest = retryInterval, 0 // other admin servers wait only briefly for this one's notices of removals
 		}
-		sleepUntilChange(ctx, nil, max(changeDebounce, idleFactor*time.Since(began)))
+		sleepUntilChange(ctx, nil, changeDebounce)
+		sleepUntilChange(ctx, interrupted, rest)
 		sleepUntilChange(ctx, changed, wait)
 	}
 	return nil
