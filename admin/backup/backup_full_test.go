@@ -103,6 +103,12 @@ func TestWritesToNATSAloneAreCopied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if lost, err := f.backup().Lost(t.Context()); lost != 1 || err != nil {
+		t.Errorf("%d documents are lost, %v; want the one that cannot have lost its marker yet", lost, err)
+	}
+	if _, err := f.Pool.Exec(t.Context(), `update mesh.admin_backup set saved_at = saved_at - interval '1 h'`); err != nil {
+		t.Fatal(err)
+	}
 	if names := f.restore(f.backup()); len(names) > 0 {
 		t.Errorf("what was deleted came back: %q", names)
 	}
