@@ -37,8 +37,8 @@ func (d *drill) logProgress(ctx context.Context) (stop func()) {
 			}
 			d.mu.Unlock()
 			settled, open, err := d.count(ctx)
-			if missing, missingErr := d.missingWebhooks(ctx); err == nil && missingErr == nil {
-				d.logf("%d events, %d of them unsettled, %d with webhooks to come, %d faults", settled+open, open, len(missing), faults)
+			if missing, missingErr := d.openWebhooks(ctx); err == nil && missingErr == nil {
+				d.logf("%d events, %d of them unsettled, %d webhooks to come, %d faults", settled+open, open, missing, faults)
 			}
 		}
 	})
