@@ -214,14 +214,15 @@ func TestLostStoreGetsItsEndpointsAndTheirEventsBack(t *testing.T) {
 		env.Relay(outbox.RelayConfig{})
 		return env
 	}
-	billing, unwatched := beside(), beside()
+	billing, unwatched, unrelated := beside(), beside(), beside()
 	c, e := l.endpoint("")
 	_, removed := l.endpoint("")
 	owner := newCustomer(t)
 	as[client.WebhookEndpoint](l.server, l.token, "POST", "/webhook-endpoints", `{"name":"owner","url":"`+owner.URL+`","secret":"`+hookSecret+`","owner":"invoices"}`, 201)
 	l.set(e, "disable")
-	ids := slices.Concat(writeOrders(l.env, 3), writeOrders(billing, 3))
-	l.awaitQueued(e, 6)
+	ids := slices.Concat(writeOrders(l.env, 3), writeOrders(billing, 3), writeOrders(unwatched, 1))
+	l.awaitQueued(e, 7)
+	awaitCheckpoint(t, l.env, `json_array_length(document -> 'senders') = 3`)
 	stale := serve(t, billing)
 	awaitCheckpoint(t, l.env, `document #> array['waits', $1] is not null`, e.Subscription)
 	awaitCheckpoint(t, billing, `document #> array['waits', $1] is not null`, e.Subscription)
@@ -231,8 +232,7 @@ func TestLostStoreGetsItsEndpointsAndTheirEventsBack(t *testing.T) {
 
 	l.loseStore()
 	serve(t, billing)
-	ids = append(ids, writeOrders(unwatched, 1)...) // a relay that has sent nothing to the new store is not known there
-	invoice := l.env.Write(meshtest.Event("invoices"))[0].Row.ID
+	invoice := unrelated.Write(meshtest.Event("invoices"))[0].Row.ID
 	owner.await(t, 1, invoice)
 	l.awaitQueued(e, 6)
 	if st, err := service.EndpointStates.Get(ctx, e.Subscription, endpoints.StateKey); err != nil || !st.Disabled || len(c.received()) > 0 {

@@ -76,6 +76,7 @@ type Depths struct {
 	Waiting   map[string]int // events by queue name; empty queues are omitted
 	Limit     int            // the current maximum of events per queue
 	Witnesses []string       // the outboxes that have a [Witness], sorted
+	Senders   []string       // the outboxes whose events have reached a queue, sorted
 
 	lastSeq uint64 // the stream's last sequence
 }
@@ -105,12 +106,16 @@ func (s Store) Depths(ctx context.Context, name string) (Depths, error) {
 		d.Limit = min(d.Limit, crowdedDepthLimit)
 	}
 	for subject, n := range info.State.Subjects {
-		if source, isWitness := s.names.WitnessOf(subject); isWitness {
+		source, isWitness := s.names.WitnessOf(subject)
+		if sender, isMark := strings.CutPrefix(source, hookstream.SenderMark); isMark {
+			d.Senders = append(d.Senders, sender)
+		} else if isWitness {
 			d.Witnesses = append(d.Witnesses, source)
 		} else {
 			d.Waiting[s.queueOf(subject)] = int(n)
 		}
 	}
 	slices.Sort(d.Witnesses)
+	slices.Sort(d.Senders)
 	return d, nil
 }

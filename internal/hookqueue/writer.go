@@ -8,6 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
@@ -23,6 +28,7 @@ type Writer struct {
 	full        map[string][]Gap // periods of overflow by queue; kept until the queue is half empty
 	refreshedAt time.Time
 	uncounted   map[overflowKey]int // overflowed events not yet counted in their Gap
+	marked      map[string]bool     // the outboxes that markSender has marked
 }
 
 // An overflowKey identifies the events of one consumer and one outbox in one queue.
@@ -30,7 +36,7 @@ type overflowKey struct{ queue, consumer, source string }
 
 // NewWriter returns a Writer. The mesh's NATS user needs the webhook role.
 func NewWriter(m *mesh.Mesh) *Writer {
-	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[overflowKey]int{}}
+	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[overflowKey]int{}, marked: map[string]bool{}}
 }
 
 const (
@@ -42,6 +48,7 @@ const (
 // published between since and until.
 func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, until time.Time) error {
 	w.refreshFullQueues(ctx)
+	w.markSender(e.Source)
 	g := Gap{Consumer: e.Consumer, Source: e.Source, Since: since, Until: until}
 	if _, full := w.gapsOf(name); !full {
 		if err := w.store.Enqueue(ctx, name, e, ""); !errors.Is(err, ErrFull) {
@@ -55,6 +62,21 @@ func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, un
 	defer w.mu.Unlock()
 	w.uncounted[overflowKey{name, g.Consumer, g.Source}]++
 	return nil
+}
+
+// markSender tells the admin servers that the queues get an outbox's events. They keep that in Postgres, so that a loss
+// names the outbox even if it has no admin server.
+func (w *Writer) markSender(source string) {
+	w.mu.Lock()
+	known := w.marked[source] || uuid.Validate(source) != nil
+	if !known {
+		w.marked[source] = true
+	}
+	w.mu.Unlock()
+	if !known {
+		mark := &nats.Msg{Subject: w.store.names.WitnessSubject(hookstream.SenderMark + source), Header: nats.Header{jetstream.ExpectedLastSubjSeqHeader: {"0"}}}
+		_ = w.store.m.Conn().PublishMsg(mark) // the event's own write reports an error
+	}
 }
 
 // Run periodically updates the event counts of the gaps, until ctx ends.

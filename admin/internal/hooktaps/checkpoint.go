@@ -26,6 +26,7 @@ type checkpoint struct {
 	Routed  hookqueue.Routed `json:"routed"`
 	Waits   map[string]wait  `json:"waits,omitempty"`   // by queue; an empty queue has none
 	Watched []string         `json:"watched,omitempty"` // the outboxes that have a witness
+	Senders []string         `json:"senders,omitempty"` // the outboxes whose events have ever reached a queue
 
 	revision int64 // 0 if none is stored
 }

@@ -33,9 +33,9 @@ func (w *watcher) repair(ctx context.Context, last *checkpoint, witness hookqueu
 	if err != nil {
 		return nil, err
 	}
-	// An outbox without an admin server repairs nothing. A gap says so, and waits for one.
+	// An outbox without an admin server repairs nothing. If it sends webhooks, a gap says so, and waits for one.
 	unwatched := slices.DeleteFunc(slices.Clone(sources[1:]), func(source string) bool {
-		return slices.Contains(last.Watched, source) || slices.Contains(v.depths.Witnesses, source)
+		return !slices.Contains(last.Senders, source) || slices.Contains(last.Watched, source) || slices.Contains(v.depths.Witnesses, source)
 	})
 	sent, err := summarize(ctx, w.deps.Operator, since, v.routed.At)
 	if err != nil {

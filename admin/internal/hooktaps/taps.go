@@ -90,7 +90,7 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 			t.log.Debug().Err(err).Str("subscription", tap).Msg("reconcile the tap of a webhook endpoint")
 		}
 	}
-	note(t.deps.Endpoints.SyncTopics(ctx), "")
+	note(t.syncTopics(ctx), "")
 	note(t.refillSharedGaps(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
 	note(t.warnOfPurge(ctx, list, states), "")
 	if !t.converted.Load() {
@@ -130,6 +130,19 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// syncTopics waits while NATS may lack endpoints, because unsubscribing would drop their events that are not copied yet.
+func (t *Reconciler) syncTopics(ctx context.Context) error {
+	stream, err := hookqueue.Of(t.deps.Mesh).StreamState(ctx)
+	c := t.checkpoint.Load()
+	if err == nil && c == nil {
+		c, err = t.loadCheckpoint(ctx)
+	}
+	if err != nil || c.owes() || c.revision > 0 && c.Run != stream.Run {
+		return err
+	}
+	return t.deps.Endpoints.SyncTopics(ctx)
 }
 
 // remove deletes a tap with its failure records and its delivery log. It fails while a process still runs the tap, and

@@ -111,7 +111,7 @@ func (w *watcher) read(ctx context.Context) (v view, err error) {
 		return v, err
 	}
 	v.depths, err = w.queues.Depths(ctx, "*")
-	v.facts = fmt.Sprint(w.stream.Run, len(v.list), positions, v.routed.Behind, v.gaps, v.depths.Waiting, v.depths.Witnesses)
+	v.facts = fmt.Sprint(w.stream.Run, len(v.list), positions, v.routed.Behind, v.gaps, v.depths.Waiting, v.depths.Witnesses, v.depths.Senders)
 	return v, err
 }
 
@@ -214,6 +214,7 @@ func (w *watcher) look(ctx context.Context) error {
 	}
 	inDoubt = inDoubt || last.Run != w.stream.Run || witness.Number < last.Witness
 	next := &checkpoint{Source: own[0], Run: w.stream.Run, Routed: v.routed, Watched: v.depths.Witnesses, revision: last.revision + 1}
+	next.Senders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(last.Senders, v.depths.Senders))))
 	if next.Waits, err = w.repair(ctx, last, witness, inDoubt, &v); err != nil {
 		return err
 	}

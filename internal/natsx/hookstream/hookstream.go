@@ -48,6 +48,10 @@ func (n Names) QueueSubject(name string) string {
 // WitnessSubject returns the subject of an outbox's witness in the queues' stream.
 func (n Names) WitnessSubject(source string) string { return n.QueueSubject("witness-" + source) }
 
+// SenderMark, followed by an outbox's id, takes the place of that id in the subject of a message which says that a router
+// has seen the outbox's events.
+const SenderMark = "sent-"
+
 // WitnessOf is the inverse of [Names.WitnessSubject].
 func (n Names) WitnessOf(subject string) (source string, ok bool) {
 	return strings.CutPrefix(subject, n.WitnessSubject(""))
