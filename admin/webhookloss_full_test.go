@@ -229,6 +229,9 @@ func TestLostStoreGetsItsEndpointsAndTheirEventsBack(t *testing.T) {
 	meshtest.Await(t, "billing's copies", func() bool { return stale.sql(`select from mesh.admin_backup where key like 'endpoint.%'`) == 4 })
 	stale.stop()
 	as[client.WebhookEndpoint](l.server, l.token, "DELETE", "/webhook-endpoints/"+removed.Id, "", 200)
+	late, uncopied := l.endpoint("") // billing has no copy of it
+	l.set(uncopied, "disable")
+	ids = append(ids, writeOrders(billing, 1)...)
 
 	l.loseStore()
 	serve(t, billing)
@@ -241,6 +244,9 @@ func TestLostStoreGetsItsEndpointsAndTheirEventsBack(t *testing.T) {
 	_, err := service.EndpointStates.Enable(ctx, e.Subscription, endpoints.StateKey, "ann", "")
 	l.check(err)
 	c.await(t, 1, ids[:6]...)
+	_, err = service.EndpointStates.Enable(ctx, uncopied.Subscription, endpoints.StateKey, "ann", "")
+	l.check(err)
+	late.await(t, 1, ids[len(ids)-1])
 
 	own, err := outbox.DefaultSchema.Sources(ctx, unwatched.Pool)
 	l.check(err)

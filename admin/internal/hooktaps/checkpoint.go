@@ -27,9 +27,17 @@ type checkpoint struct {
 	Waits   map[string]wait  `json:"waits,omitempty"`   // by queue; an empty queue has none
 	Watched []string         `json:"watched,omitempty"` // the outboxes that have a witness
 	Senders []string         `json:"senders,omitempty"` // the outboxes whose events have ever reached a queue
+	Unknown span             `json:"unknown,omitzero"`  // a loss may hide endpoints that were created in it, and that only other outboxes have copied
 
 	revision int64 // 0 if none is stored
 }
+
+type span struct {
+	After  time.Time `json:"after"`
+	Before time.Time `json:"before"`
+}
+
+func (s span) has(t time.Time) bool { return t.After(s.After) && t.Before(s.Before) }
 
 // A wait describes the undelivered events of one endpoint.
 type wait struct {
@@ -48,6 +56,11 @@ func (c *checkpoint) owes() bool {
 	return c != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.Waits)), func(w wait) bool { return w.Owed })
 }
 
+// isOwed reports whether NATS lacked an endpoint at the checkpoint.
+func (c *checkpoint) isOwed(e *endpoints.Endpoint) bool {
+	return c.Waits[endpoints.SubscriptionOf(e.ID)].Owed || c.Unknown.has(e.CreatedAt)
+}
+
 // routedFor returns the time before which an endpoint needs no more events from the router.
 func routedFor(e *endpoints.Endpoint, r hookqueue.Routed) time.Time {
 	return later(r.Until(e.Consumers...), e.QueuedSince())
@@ -56,6 +69,9 @@ func routedFor(e *endpoints.Endpoint, r hookqueue.Routed) time.Time {
 // waitsFrom returns the time before which all events of an endpoint were delivered or exhausted.
 func (c *checkpoint) waitsFrom(e *endpoints.Endpoint) time.Time {
 	from := routedFor(e, c.Routed)
+	if c.Unknown.has(e.CreatedAt) {
+		return e.QueuedSince()
+	}
 	if w, waits := c.Waits[endpoints.SubscriptionOf(e.ID)]; waits {
 		return later(earlier(w.From, from), e.CreatedAt)
 	}
@@ -65,7 +81,7 @@ func (c *checkpoint) waitsFrom(e *endpoints.Endpoint) time.Time {
 // lostFrom returns the time from which an endpoint's queue may lack events, if the stream still has witness w.
 func (c *checkpoint) lostFrom(e *endpoints.Endpoint, w hookqueue.Witness) time.Time {
 	waiting := c.Waits[endpoints.SubscriptionOf(e.ID)]
-	if w.Number == 0 || waiting.Owed || waiting.RefilledAt.After(w.Routed.At) {
+	if w.Number == 0 || c.isOwed(e) || waiting.RefilledAt.After(w.Routed.At) {
 		return c.waitsFrom(e)
 	}
 	kept := earlier(routedFor(e, w.Routed), routedFor(e, c.Routed))

@@ -11,27 +11,45 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// repair adds a gap to each queue that may have lost events, and updates v. It returns the waits of the endpoints that
-// NATS has lost too, which get their gaps once they are restored.
-func (w *watcher) repair(ctx context.Context, last *checkpoint, witness hookqueue.Witness, inDoubt bool, v *view) (owed map[string]wait, err error) {
-	owed = map[string]wait{}
+// repair adds a gap to each queue that may have lost events, and updates v. It notes in next the endpoints that NATS has
+// lost too, which get their gaps once they are restored.
+func (w *watcher) repair(ctx context.Context, next, last *checkpoint, witness hookqueue.Witness, inDoubt bool, v *view) error {
+	next.Unknown = last.Unknown
+	if inDoubt {
+		next.Unknown = span{Before: v.routed.At}
+	}
+	noteKnown := func(e *endpoints.Endpoint) {
+		if next.Unknown.has(e.CreatedAt) {
+			next.Unknown.After = e.CreatedAt
+		}
+	}
+	var lost map[string]*endpoints.Endpoint
+	if inDoubt || last.owes() {
+		var err error
+		if lost, err = w.deps.Backup.Endpoints(ctx); err != nil {
+			return err
+		}
+	}
 	since := map[*endpoints.Endpoint]time.Time{}
 	for _, e := range v.list {
-		if inDoubt || last.Waits[endpoints.SubscriptionOf(e.ID)].Owed {
+		delete(lost, e.ID)
+		noteKnown(e)
+		if inDoubt || last.isOwed(e) {
 			since[e] = last.lostFrom(e, witness)
 		}
 	}
-	if inDoubt || last.owes() {
-		if owed, err = w.lostEndpoints(ctx, last, v.list); err != nil {
-			return nil, err
+	for id, e := range lost {
+		noteKnown(e)
+		if e.Queued() {
+			next.Waits[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
 		}
 	}
 	if len(since) == 0 {
-		return owed, nil
+		return nil
 	}
 	sources, err := w.allOutboxes(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	// An outbox without an admin server repairs nothing. If it sends webhooks, a gap says so, and waits for one.
 	unwatched := slices.DeleteFunc(slices.Clone(sources[1:]), func(source string) bool {
@@ -39,13 +57,13 @@ func (w *watcher) repair(ctx context.Context, last *checkpoint, witness hookqueu
 	})
 	sent, err := summarize(ctx, w.deps.Operator, since, v.routed.At)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	repaired := 0
 	for e, from := range since {
 		name := endpoints.SubscriptionOf(e.ID)
 		waiting, waited := last.Waits[name]
-		proven := witness.Number < last.Witness || waiting.Owed
+		proven := witness.Number < last.Witness || last.isOwed(e)
 		gaps := slices.DeleteFunc(slices.Clone(waiting.Gaps), func(g hookqueue.Gap) bool {
 			return !from.After(g.Since) || slices.ContainsFunc(v.gaps[name], g.IsWithin)
 		})
@@ -64,7 +82,7 @@ func (w *watcher) repair(ctx context.Context, last *checkpoint, witness hookqueu
 		}
 		for _, gap := range gaps {
 			if err := w.queues.AddGap(ctx, name, gap); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if proven && len(gaps) > 0 {
@@ -75,22 +93,7 @@ func (w *watcher) repair(ctx context.Context, last *checkpoint, witness hookqueu
 		w.log.Warn().Int("endpoints", repaired).Msg("NATS has lost waiting webhooks: they are sent again from the outbox")
 	}
 	v.gaps, err = w.queues.Gaps(ctx)
-	return owed, err
-}
-
-// lostEndpoints returns the waits of the endpoints that only Postgres has.
-func (w *watcher) lostEndpoints(ctx context.Context, last *checkpoint, list []*endpoints.Endpoint) (map[string]wait, error) {
-	copies, err := w.deps.Backup.Endpoints(ctx)
-	for _, e := range list {
-		delete(copies, e.ID)
-	}
-	owed := map[string]wait{}
-	for id, e := range copies {
-		if e.Queued() {
-			owed[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
-		}
-	}
-	return owed, err
+	return err
 }
 
 // owedReplayKey, followed by an endpoint's id, is the key of a replay that release 0.8 has left to an operator.

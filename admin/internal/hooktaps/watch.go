@@ -213,9 +213,9 @@ func (w *watcher) look(ctx context.Context) error {
 		}
 	}
 	inDoubt = inDoubt || last.Run != w.stream.Run || witness.Number < last.Witness
-	next := &checkpoint{Source: own[0], Run: w.stream.Run, Routed: v.routed, Watched: v.depths.Witnesses, revision: last.revision + 1}
+	next := &checkpoint{Source: own[0], Run: w.stream.Run, Routed: v.routed, Waits: map[string]wait{}, Watched: v.depths.Witnesses, revision: last.revision + 1}
 	next.Senders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(last.Senders, v.depths.Senders))))
-	if next.Waits, err = w.repair(ctx, last, witness, inDoubt, &v); err != nil {
+	if err := w.repair(ctx, next, last, witness, inDoubt, &v); err != nil {
 		return err
 	}
 	if err := w.addWaits(ctx, next, last, own, v); err != nil {
