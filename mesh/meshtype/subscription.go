@@ -94,4 +94,5 @@ func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
 type Queue struct {
 	Consumers   []string  `json:"consumers"`
 	PausedUntil time.Time `json:"pausedUntil,omitzero"`
+	CopiedSince time.Time `json:"copiedSince,omitzero"` // when the oldest event was sent that the upgrade has copied into the queue
 }

@@ -18,10 +18,8 @@ import (
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
-
-// copiedSuffix ends the id of each message that the conversion stores, so that a repeated run knows them.
-const copiedSuffix = "#converted"
 
 // spareBytes leaves the stream less than half full. Beyond that, all queues are cut short.
 func spareBytes(queues *jetstream.StreamInfo) int64 {
@@ -48,7 +46,7 @@ func (c *Conversion) openQueue(ctx context.Context, name string) (*queue, error)
 	}
 	q := &queue{js: c.bus.JS, stream: stream, subject: names.QueueSubject(name), copied: map[string]bool{}}
 	return q, streamread.Source{JS: q.js, Stream: names.Queues(), Subject: q.subject, HeadersOnly: true}.All(ctx, func(msg *streamread.Message) bool {
-		if id := msg.Header.Get(jetstream.MsgIDHeader); strings.HasSuffix(id, copiedSuffix) {
+		if id := msg.Header.Get(jetstream.MsgIDHeader); strings.HasSuffix(id, wire.ConvertedSuffix) {
 			q.copied[id] = true
 		} else {
 			q.routed = append(q.routed, msg.Seq)
@@ -83,7 +81,7 @@ func (q *queue) moveRoutedBack(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		msg.Header.Set(jetstream.MsgIDHeader, fmt.Sprint(msg.Header.Get(jetstream.MsgIDHeader), "#moved", copiedSuffix))
+		msg.Header.Set(jetstream.MsgIDHeader, fmt.Sprint(msg.Header.Get(jetstream.MsgIDHeader), "#moved", wire.ConvertedSuffix))
 		if err := q.add(ctx, &nats.Msg{Subject: q.subject, Header: msg.Header, Data: msg.Data}); err != nil {
 			return err
 		}
@@ -106,7 +104,7 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error
 			return true, nil
 		}
 		c.spareBytes.Add(-int64(len(msg.Data)))
-		return true, q.add(ctx, ev.Message(q.subject, wire.QueuedID(ev.ID, t.name, fmt.Sprint("#", msg.Seq, copiedSuffix))))
+		return true, q.add(ctx, ev.Message(q.subject, wire.QueuedID(ev.ID, t.name, fmt.Sprint("#", msg.Seq, wire.ConvertedSuffix))))
 	})
 	if err != nil {
 		return err
@@ -115,13 +113,18 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error
 	if err != nil {
 		return err
 	}
+	oldest := e.QueuedAt
 	for _, consumer := range e.Consumers {
 		err := c.eachEvent(ctx, t, c.bus.Names.ConsumerFilter(consumer), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
 			if !msg.Time.Before(e.QueuedAt) {
 				return false, nil
 			}
-			id := wire.QueuedID(ev.ID, t.name, copiedSuffix)
-			if msg.Time.Before(e.CreatedAt) || !t.awaits(msg.Seq) || !e.passes(ev) || q.copied[id] {
+			if msg.Time.Before(e.CreatedAt) || !t.awaits(msg.Seq) || !e.passes(ev) {
+				return true, nil
+			}
+			oldest = slices.MinFunc([]time.Time{oldest, msg.Time}, time.Time.Compare)
+			id := wire.QueuedID(ev.ID, t.name, wire.ConvertedSuffix)
+			if q.copied[id] {
 				return true, nil
 			}
 			queued := ev.Message(q.subject, id)
@@ -134,6 +137,13 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error
 		if err != nil {
 			return err
 		}
+	}
+	_, err = kv.Change(ctx, c.registry.Checkpoints.Bucket, floors.Queue.Key(t.name), func(stored *meshtype.Queue, _ bool) bool {
+		stored.CopiedSince = oldest.UTC()
+		return true
+	})
+	if err != nil {
+		return err
 	}
 	if err := c.storeGaps(ctx, t.name, missed); err != nil || !e.Ordered || len(q.copied) == 0 {
 		return err

@@ -46,10 +46,13 @@ func RefillID(eventID, subscription, run string) string {
 	return eventID + "#" + subscription + "#" + run
 }
 
-// QueuedID is the id of an event's copy in a webhook endpoint's queue. The suffix is empty or a [GapSuffix].
+// QueuedID is the id of an event's copy in a webhook endpoint's queue. The suffix is empty, a [GapSuffix] or [ConvertedSuffix].
 func QueuedID(eventID, queue, suffix string) string {
 	return eventID + "#" + queue + suffix
 }
+
+// ConvertedSuffix ends the id of each message that the upgrade has copied into a queue.
+const ConvertedSuffix = "#converted"
 
 // GapSuffix ends the id of an event that a full queue has refused. It changes with each refusal, because NATS may
 // remember the id of a message that it refused.
