@@ -137,13 +137,13 @@ func (a *readAhead) take(from uint64) *eventCopy {
 	return e.copy
 }
 
-// keep caches an event that must wait behind an earlier event of its aggregate, if there is room.
-func (a *readAhead) keep(c *eventCopy) {
+// keep caches c as the first event from a sequence on, if there is room.
+func (a *readAhead) keep(from uint64, c *eventCopy) {
 	// Use at most half of the queue's memory, and leave the rest for planned reads.
-	if a.entries[c.msg.Sequence] != nil || 2*a.bytes > maxQueueBytes {
+	if a.entries[from] != nil || 2*a.bytes > maxQueueBytes {
 		return
 	}
-	if e := a.add(position{c.msg.Sequence, len(c.msg.Data)}); e != nil {
+	if e := a.add(position{from, len(c.msg.Data)}); e != nil {
 		e.copy = c
 		e.readAt = c.readAt
 		close(e.done)

@@ -46,6 +46,7 @@ type Runner struct {
 	paused     map[string]time.Time
 	shards     shardSet
 	leaseEnd   expiry.Deadline
+	handover   handover
 }
 
 // Running deliveries may use maxDeliveryMemory in total. Each counts as its payload plus its share of requestMemory,
@@ -62,6 +63,7 @@ func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *Han
 		prefetchMemory: semaphore.NewWeighted(maxPrefetchMemory), prefetchRequests: semaphore.NewWeighted(maxPrefetchRequests), skimSlots: semaphore.NewWeighted(maxHeaderScans),
 		leader:  leaderState{lock: make(chan struct{}, 1)},
 		lastSeq: map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
+		handover: handover{payloads: map[string]handedPayload{}},
 	}
 }
 
@@ -142,20 +144,23 @@ func (r *Runner) followEvents(ctx context.Context) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			clear(r.lastSeq)
+			r.handover.heard, r.handover.complete = 0, false
 			for _, w := range r.workers {
 				w.stop()
 			}
 		},
-		OnMessage: func(msg *streamread.Message) {
-			if _, isWitness := n.WitnessOf(msg.Subject); !isWitness {
-				r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()})
-			}
-		},
+		OnMessage: r.announce,
 		OnCaughtUp: func(streamread.Moment) { // the replica that is being watched may have missed a message
-			depths, _ := r.store.Depths(ctx, "*") // on error, the next poll tries again
+			depths, err := r.store.Depths(ctx, "*")
+			if err != nil { // the next poll tries again
+				return
+			}
 			for name := range depths.Waiting {
 				r.noteSequence(name, depths.lastSeq)
 			}
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.handover.counted(depths.lastSeq)
 		},
 	})
 }
@@ -194,17 +199,25 @@ func (r *Runner) noteSequence(name string, seq uint64) {
 }
 
 // announce is like noteSequence for a new event, and also passes the event's position to the worker as a hint.
-func (r *Runner) announce(name string, p position) {
+func (r *Runner) announce(msg *streamread.Message) {
+	name, reconnects := r.store.queueOf(msg.Subject), r.m.Conn().Stats().Reconnects
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lastSeq[name] = max(r.lastSeq[name], p.seq)
+	a := announcement{position{msg.Seq, msg.Size()}, r.lastSeq[name] + 1, r.handover.take(msg, reconnects)}
+	if _, isWitness := r.store.names.WitnessOf(msg.Subject); isWitness {
+		return
+	}
+	r.lastSeq[name] = max(r.lastSeq[name], msg.Seq)
 	r.wakeLocked(name)
 	if w := r.workers[name]; w != nil && len(w.announced) < maxKnownPositions {
-		w.announced = append(w.announced, p)
+		if len(w.announced) >= maxHandedBacklog {
+			a.copy = nil
+		}
+		w.announced = append(w.announced, a)
 	}
 }
 
-func (r *Runner) takeAnnounced(w *worker) []position {
+func (r *Runner) takeAnnounced(w *worker) []announcement {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	announced := w.announced

@@ -25,7 +25,7 @@ type worker struct {
 	results        chan queueResult
 	removed        chan int // receives the payload size of each deleted copy
 
-	announced []position // positions of new events, from the runner; guarded by its mutex
+	announced []announcement // from the runner; guarded by its mutex
 
 	next        uint64                // every event below this sequence was read
 	checkedUpTo uint64                // the leader had no further event up to this sequence
@@ -120,7 +120,7 @@ func (w *worker) run(accepting, handlers context.Context) (empty bool) {
 		}
 		w.window = min(w.window, h.Concurrency)
 		last, wait := w.r.queueState(w.name)
-		w.addHints(w.r.takeAnnounced(w))
+		w.takeAnnounced()
 		wait = max(wait, time.Until(w.notBefore))
 		due := len(w.waiting) > 0 && !w.waiting[0].due.After(time.Now())
 		var read <-chan struct{}
@@ -210,7 +210,7 @@ func (w *worker) start(accepting, handlers context.Context, h *Handler, due bool
 			entry.aggregate = maphash.Comparable(aggregateSeed, [2]string{c.event.AggregateType, c.event.AggregateID}) | 1
 			run = w.leadOrBlock(entry)
 			if !run {
-				w.ahead.keep(c)
+				w.ahead.keep(entry.seq, c)
 			}
 		}
 	}

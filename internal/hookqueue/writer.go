@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
@@ -21,8 +22,9 @@ import (
 // A Writer stores events in queues. If a queue is full, the Writer records a [Gap] instead, so that an unreachable
 // endpoint does not delay the others. It is safe for concurrent use.
 type Writer struct {
-	store Store
-	gapMu slowlock.Mutex // serializes gap writes, so that one write covers the events that waited for the lock
+	store  Store
+	expect func(queue, msgID string, e mesh.Event) // see [Runner.Writer]
+	gapMu  slowlock.Mutex                          // serializes gap writes, so that one write covers the events that waited for the lock
 
 	mu          sync.Mutex
 	full        map[string][]Gap // periods of overflow by queue; kept until the queue is half empty
@@ -36,7 +38,7 @@ type overflowKey struct{ queue, consumer, source string }
 
 // NewWriter returns a Writer. The mesh's NATS user needs the webhook role.
 func NewWriter(m *mesh.Mesh) *Writer {
-	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[overflowKey]int{}, marked: map[string]bool{}}
+	return &Writer{store: Of(m), expect: func(string, string, mesh.Event) {}, full: map[string][]Gap{}, uncounted: map[overflowKey]int{}, marked: map[string]bool{}}
 }
 
 const (
@@ -51,6 +53,7 @@ func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, un
 	w.markSender(e.Source)
 	g := Gap{Consumer: e.Consumer, Source: e.Source, Since: since, Until: until}
 	if _, full := w.gapsOf(name); !full {
+		w.expect(name, wire.QueuedID(e.ID, name, ""), e)
 		if err := w.store.Enqueue(ctx, name, e, ""); !errors.Is(err, ErrFull) {
 			return err
 		}

@@ -79,10 +79,11 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 		cfg.Metrics = webhook.NewMetrics() // these metrics are never registered, and only spare nil checks
 	}
 	r := &Runner{
-		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: hookqueue.NewWriter(m), logLimiter: rate.Sometimes{Interval: time.Minute},
+		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, logLimiter: rate.Sometimes{Interval: time.Minute},
 		budget: &sibling.Budget{Bytes: durableMemory}, running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
 	}
 	r.queues = hookqueue.NewRunner(m, cfg.Mesh.DrainTimeout, r.handlerOf)
+	r.writer = r.queues.Writer()
 	r.registry.directory.changed = func(id string) {
 		if r.registry.directory.get(id) == nil {
 			cfg.Metrics.SetDisabled(SubscriptionOf(id), false) // removes the endpoint's series
