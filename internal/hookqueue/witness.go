@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -110,9 +113,22 @@ func (s Store) StreamState(ctx context.Context) (StreamState, error) {
 	return st, nil
 }
 
-// FirstStoredAt returns when a queue's oldest event was stored, or zero if it is empty.
+// FirstStoredAt returns when a queue's oldest event was stored, or zero if it is empty. An event that the upgrade has
+// copied counts from the start of that backlog.
 func (s Store) FirstStoredAt(ctx context.Context, name string) (time.Time, error) {
-	return s.StoredAt(ctx, Backlog{Queue: name}, 1)
+	stream, err := s.js.Stream(ctx, s.names.Queues())
+	if err != nil {
+		return time.Time{}, err
+	}
+	msg, err := streamread.First(ctx, stream, s.names.QueueSubject(name), 1)
+	if msg == nil {
+		return time.Time{}, err
+	}
+	var q mesh.Queue
+	if strings.HasSuffix(msg.Header.Get(jetstream.MsgIDHeader), wire.ConvertedSuffix) {
+		_, _, err = s.floors.Load(ctx, floors.Queue.Key(name), &q)
+	}
+	return earlierTime(q.CopiedSince, msg.Time.UTC()), err
 }
 
 // EventIDs lists the events in a queue, in their order.

@@ -153,6 +153,9 @@ func testStoredEndpoints(t *testing.T, last, this release, moving bool) {
 	if now := logged(); now != history {
 		t.Errorf("the delivery log had %d entries, and has %d", history, now)
 	}
+	// After a loss of NATS's data, the refill must begin before the converted backlog.
+	d.awaitRow(`mesh.admin_backup where bucket = 'webhook-queues'
+		and (document::jsonb #>> '{waits,` + queueOf["paused"] + `,from}')::timestamptz <= (select min(published_at) from mesh.outbox)`)
 	write("orders", 31, 32) // before any router has run
 	d.stop(server)
 
