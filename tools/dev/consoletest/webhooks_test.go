@@ -5,7 +5,6 @@ package consoletest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -104,21 +103,10 @@ func TestEndpointPageDoesNotCallFilteredEventsDelivered(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.env.Run("endpoints", runner.Run)
-	// An earlier server has recorded the last minutes, so the chart need not wait for one.
-	counters := fmt.Appendf(nil, `{"subs":{%q:[0,0,0]},"handled":{%[1]q:155}}`, endpoints.SubscriptionOf(e.ID))
-	m := s.admin.Service.Mesh
-	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
-	for ago := range int64(3) {
-		key := fmt.Sprint("rate.", time.Now().Unix()/60-2-ago)
-		meshtest.Await(t, "the bucket", func() bool {
-			_, err := bucket.Put(t.Context(), key, counters, 0, time.Hour)
-			return err == nil || errors.Is(err, mesh.ErrConflict)
-		})
-	}
 
 	b := newTab(t, s.base, desk)
 	b.open("/webhooks/" + e.ID)
 	b.sees("No deliveries yet")
-	b.sees("handled or filtered out")
+	b.sees("No events are waiting.")
 	b.gone("is accepting events")
 }

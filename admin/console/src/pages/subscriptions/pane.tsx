@@ -143,7 +143,6 @@ function PausedBy({ audit }: { audit: Live<Audit> }): JSX.Element | null {
 
 export function LastHour({ subscription }: { subscription: string }): JSX.Element {
   const live = useLive(`rates ${subscription}`, (signal) => ask(api.GET('/api/v1/admin/outbox/rates', { params: { query: { subscription } }, signal })), { every: 15 * second });
-  const handled = endpointOf(subscription) ? 'handled or filtered out' : 'handled'; // an endpoint also acks the events that it does not send
   return (
     <section class="sec" aria-label="Last hour">
       <Part live={live} what="the last hour" rows={2}>{({ items }) => {
@@ -154,9 +153,9 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
         const period = minutes >= 59 ? 'last hour' : minutes > 1 ? `last ${minutes} minutes` : 'last minute';
         return (
           <Chart
-            label={`Events ${handled} and left in NATS per minute in the last hour`} unit={staleSince(last.at) ?? ''} at={items.map((r) => Date.parse(r.at) / second)}
-            title={<><a><b>{number(sum)}</b> {handled}, {period}</a> <a><b>{number(Math.max(...items.map((r) => r.lag)))}</b> in NATS at most</a></>}
-            lines={[{ word: handled, values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'in NATS', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
+            label="Events handled and left in NATS per minute in the last hour" unit={staleSince(last.at) ?? ''} at={items.map((r) => Date.parse(r.at) / second)}
+            title={<><a><b>{number(sum)}</b> handled, {period}</a> <a><b>{number(Math.max(...items.map((r) => r.lag)))}</b> in NATS at most</a></>}
+            lines={[{ word: 'handled', values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'in NATS', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
           />
         );
       }}</Part>
