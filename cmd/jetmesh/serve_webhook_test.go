@@ -64,7 +64,7 @@ func TestServeDeliversWebhooks(t *testing.T) {
 	}
 	// The role commands starts beside the role webhook, and may be the later one.
 	meshtest.Await(t, "all roles to have started", func() bool { return strings.Contains(stdout.String(), "ready") })
-	for _, subscription := range []string{"webhook", endpoints.SubscriptionOf(e.ID), command.BridgeConsumer} {
+	for _, subscription := range []string{"webhook", endpoints.RouterOf(e.Consumers[0]), command.BridgeConsumer} {
 		(&clitest.Monitored{T: t, Base: "http://" + metrics}).Await("/metrics", 200, `jetmesh_handler_slots{subscription="`+subscription+`"}`)
 	}
 	end()

@@ -136,7 +136,7 @@ func startLeafOf(t *testing.T, hubConfig, hubJetStream, leafConfig, usersDomain 
 	if err := hub.mesh(t, mesh.RoleAdmin, mesh.Config{}).ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
-	hub.expect(t, exitOK, "created MESH_WEBHOOK_FAILURES", "topology", "apply")
+	hub.expect(t, exitOK, "exists MESH_HOOKS", "topology", "apply")
 	leaf, leafServer = start(fmt.Sprintf(`server_name: leaf
 		leafnodes { remotes: [{url: "nats://link:link@127.0.0.1:%d"}] }
 		%s`, port, leafConfig), "--nats-domain="+usersDomain)
