@@ -16,7 +16,7 @@ func ForExample() (url string, stop func()) {
 	}
 	dir, err := os.MkdirTemp("", "jetmesh-example-")
 	check(err)
-	s, err := natsd.Start(natsd.Config{ConfigText: []byte("jetstream { max_memory_store: 64MB, max_file_store: 8GB }"), StoreDir: dir, Port: -1})
+	s, err := natsd.Start(natsd.Config{ConfigText: []byte("jetstream { max_memory_store: 64MB, max_file_store: 10GB }"), StoreDir: dir, Port: -1})
 	check(err)
 	return s.URL(), func() {
 		check(s.Stop())

@@ -29,7 +29,7 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			server := natstest.Run(t, natsd.Config{ConfigText: []byte(`
-				jetstream { max_file_store: 8GB }
+				jetstream { max_file_store: 10GB }
 				no_auth_user: all
 				authorization { users = [
 					{ user: all, password: p }

@@ -128,7 +128,9 @@ func TestKeyWithTheSameCauseIsARepeatWhateverItsAggregate(t *testing.T) {
 
 func TestRefillForgetsTheNoteThatARepeatWithAnotherAggregateMeets(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
-		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error { return f.write(ctx, tx, mail("invoice", order)) }))
+		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error {
+			return f.write(ctx, tx, mail("invoice", order))
+		}))
 		cause := uuid.NewString()
 		for order := range 2 {
 			f.purge()
