@@ -56,6 +56,7 @@ var oftenAlertedBy = map[string][]string{
 	eventsUnhandled:       ofSubscription,
 	processFailing:        ofSubscription,
 	"queue_late":          ofSubscription,
+	endpointMissed:        {notify.SourceSubscriptionUnhealthy},
 	"topic_exhausted":     ofEvents,
 	"topic_copy_failing":  ofSubscription,
 	"topic_corrupt":       ofSubscription,
