@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -86,47 +87,82 @@ func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 	}
 }
 
+func awaitNoBacklog(t *testing.T, m *mesh.Mesh) {
+	t.Helper()
+	meshtest.Await(t, "empty queues without gaps", func() bool {
+		backlogs, err := hookqueue.Of(m).Backlogs(t.Context())
+		return err == nil && len(backlogs) == 0
+	})
+}
+
+// writeAfterTheGap writes an event that no present gap can have.
+func writeAfterTheGap(t *testing.T, env *meshtest.Env) string {
+	gapEnd := time.Now().Add(2*time.Second + 2*clockskew.Servers)
+	meshtest.Await(t, "the gap to end", func() bool { return time.Now().After(gapEnd) })
+	return writeOrders(env, 1)[0]
+}
+
 func TestRefillEndsOnTheNewestEvent(t *testing.T) {
 	t.Parallel()
-	for name, full := range map[string]bool{"trimmed stream": false, "full queue": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			env := meshtest.New(t)
-			s := serve(t, env)
-			env.Relay(outbox.RelayConfig{})
-			env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
-			c, m := newCustomer(t), s.admin.Service.Mesh
-			e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
-			s.stop() // so that a newer event overtakes the refill
-			var ids []string
-			if full {
-				_, err := s.admin.Service.EndpointStates.Disable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
-				runQueues(t, env, m, 2)
-				ids = writeOrders(env, 5)
-				meshtest.Await(t, "a full queue", func() bool { gaps, _ := hookqueue.Of(m).Gaps(t.Context()); return len(gaps) == 1 })
-				_, err2 := s.admin.Service.EndpointStates.Enable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
-				if err := errors.Join(err, err2); err != nil {
-					t.Fatal(err)
-				}
-			} else {
-				ids = writeOrders(env, 3)
-				trim(t, m, "orders")
-				runEndpoints(t, env)
-			}
-			// The last event is written well after the gap, which then cannot have it.
-			gapEnd := time.Now().Add(2*time.Second + 2*clockskew.Servers)
-			meshtest.Await(t, "the gap to end", func() bool { return time.Now().After(gapEnd) })
-			ids = append(ids, writeOrders(env, 1)...)
-			c.await(t, 1, ids[len(ids)-1])
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+	c, m := newCustomer(t), s.admin.Service.Mesh
+	as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	s.stop() // so that a newer event overtakes the refill
+	ids := writeOrders(env, 3)
+	trim(t, m, "orders")
+	runEndpoints(t, env)
+	newest := writeAfterTheGap(t, env)
+	c.await(t, 1, newest)
 
-			serve(t, env)
-			c.await(t, 1, ids...)
-			meshtest.Await(t, "the endpoint to end on the newest event", func() bool {
-				backlogs, err := hookqueue.Of(m).Backlogs(t.Context())
-				got := c.received()
-				return err == nil && len(backlogs) == 0 && got[len(got)-1] == ids[len(ids)-1]
-			})
-		})
+	serve(t, env)
+	c.await(t, 1, ids...)
+	meshtest.Await(t, "the endpoint to end on the newest event", func() bool {
+		backlogs, err := hookqueue.Of(m).Backlogs(t.Context())
+		got := c.received()
+		return err == nil && len(backlogs) == 0 && got[len(got)-1] == newest
+	})
+}
+
+func TestFullQueueKeepsItsOrderWhileEventsGoOn(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+	c, m, states := newCustomer(t), s.admin.Service.Mesh, s.admin.Service.EndpointStates
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	s.stop() // so that a newer event could overtake the refill
+	_, err := states.Disable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
+	runQueues(t, env, m, 20)
+	ids := writeOrders(env, 23)
+	hasGap := func() bool { gaps, err := hookqueue.Of(m).Gaps(t.Context()); return err != nil || len(gaps) > 0 }
+	meshtest.Await(t, "a full queue", hasGap)
+	_, err2 := states.Enable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	c.await(t, 1, ids[:20]...)
+	ids = append(ids, writeAfterTheGap(t, env))
+
+	serve(t, env)
+	pace := time.Tick(500 * time.Millisecond)
+	meshtest.Await(t, "the gap to close under new events", func() bool {
+		<-pace
+		ids = append(ids, writeOrders(env, 1)...)
+		return !hasGap()
+	})
+	ids = append(ids, writeAfterTheGap(t, env))
+	c.await(t, 1, ids...)
+	awaitNoBacklog(t, m)
+	var firsts []int
+	for _, id := range ids {
+		firsts = append(firsts, slices.Index(c.received(), id))
+	}
+	if got := c.received(); !slices.IsSorted(firsts) || got[len(got)-1] != ids[len(ids)-1] {
+		t.Errorf("the events first came at the places %v of %d, want them in order", firsts, len(got))
 	}
 }
 
@@ -144,4 +180,22 @@ func (c *customer) received() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.got)
+}
+
+func TestEventsAtARouterWithoutProcessAlert(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", newCustomer(t).endpoint(""), 201)
+	env.Write(meshtest.Event("orders"))
+	meshtest.Await(t, "the overview to ask for a person", func() bool {
+		return slices.ContainsFunc(as[client.Overview](s, s.token, "GET", "/overview", "", 200).Causes, func(c client.Cause) bool {
+			return c.NeedsPerson && c.Text == "No process is sending webhooks: 1 event waiting."
+		})
+	})
+	meshtest.Await(t, "the metrics of JetmeshSubscriptionNotServed", func() bool {
+		got, labels := promtest.Gather(t, relay.Collector()), `{kind="tap",schema="mesh",subscription="`+endpoints.RouterOf("orders")+`"}`
+		return got["jetmesh_durable_pending_messages"+labels] == 1 && got["jetmesh_durable_idle_seconds"+labels] > 2
+	})
 }

@@ -25,7 +25,7 @@ func TestEventsBeyondAFullQueueCountAsWaiting(t *testing.T) {
 	counting.Go(func() { w.Run(t.Context()) })
 	t.Cleanup(counting.Wait)
 	for i := range 7 {
-		if err := w.Write(t.Context(), testQueue, numbered("a", i), published, published); err != nil {
+		if err := w.Write(t.Context(), testQueue, false, numbered("a", i), published, published); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -74,7 +74,7 @@ func TestRequestsThatTimeOutButTookEffectRepeatNothing(t *testing.T) {
 	})
 	w, events := hookqueue.NewWriter(m), []mesh.Event{numbered("a", 0), numbered("a", 1), numbered("a", 2)}
 	for _, e := range events {
-		if err := w.Write(t.Context(), testQueue, e, e.Time, e.Time); err != nil {
+		if err := w.Write(t.Context(), testQueue, false, e, e.Time, e.Time); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -17,6 +17,7 @@ type Gap struct {
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
 	Lost     bool      `json:"lost,omitempty"`     // the queue has refused none of its events
+	Holds    bool      `json:"holds,omitempty"`    // the queue is ordered, and takes no later event of this origin until the gap is refilled
 	Start    int64     `json:"start,omitempty"`    // rows up to this seq are not in the period; 0 if unknown
 	After    int64     `json:"after,omitempty"`    // rows up to this seq are already refilled
 	Refusals int       `json:"refusals,omitempty"` // refills rejected because the queue was full
@@ -62,6 +63,7 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 				old.After = 0
 				old.Start = min(old.Start, g.Start)
 				old.Lost = old.Lost && g.Lost
+				old.Holds = old.Holds || g.Holds
 				if g.Since.Before(old.Since) {
 					old.Since = g.Since
 				}

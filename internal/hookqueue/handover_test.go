@@ -19,7 +19,7 @@ func TestOwnNewEventIsSentWithoutARead(t *testing.T) {
 	}
 	sent := 0
 	meshtest.Await(t, "a delivery without a read of the event or its record", func() bool { // the runner may still be starting
-		if err := w.Write(t.Context(), testQueue, numbered("a", sent), time.Now(), time.Now()); err != nil {
+		if err := w.Write(t.Context(), testQueue, false, numbered("a", sent), time.Now(), time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		sent++

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -61,7 +62,7 @@ func (e *Endpoint) WhyNot(event *mesh.Event) string {
 // endpoint that is normal, unless the endpoint gets nothing else, lists that type, or may have got it before it
 // inherited its types.
 func (r *Runner) noteUnsent(ctx context.Context, e *Endpoint, d mesh.Delivery[[]byte]) error {
-	since := slices.MinFunc([]time.Time{writtenAt(&d.Event), r.m.Now()}, time.Time.Compare)
+	since := slices.MinFunc([]time.Time{hookstream.WrittenAt(d.Event.ID, d.Event.Time), r.m.Now()}, time.Time.Compare)
 	if since.Before(e.CreatedAt) { // a scheduled event's id is as old as its schedule
 		since = e.CreatedAt
 	}

@@ -2,13 +2,15 @@ package endpoints
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
@@ -44,9 +46,10 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	since, until := d.PublishedAt(), d.PublishedAt()
 	refilled := since.IsZero()
 	if refilled {
-		since = writtenAt(&d.Event)
+		since = hookstream.WrittenAt(d.Event.ID, d.Event.Time)
 		until = r.m.Now()
 	}
+	var closing atomic.Bool // it is no error, which would cancel the other copies
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)
 	for _, e := range r.registry.directory.matching(&d.Event) {
@@ -55,11 +58,19 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 				if !e.queues(&d.Event) {
 					return r.noteUnsent(ctx, e, d)
 				}
-				return r.writer.Write(ctx, SubscriptionOf(e.ID), d.Event, since, until)
+				err := r.writer.Write(ctx, SubscriptionOf(e.ID), e.Ordered, d.Event, since, until)
+				if errors.Is(err, hookqueue.ErrGapCloses) {
+					closing.Store(true)
+					return nil
+				}
+				return err
 			})
 		}
 	}
-	return r.postponeRouting(copying.Wait())
+	if err := copying.Wait(); err != nil || !closing.Load() {
+		return r.postponeRouting(err)
+	}
+	return mesh.Postpone(time.Second, hookqueue.ErrGapCloses)
 }
 
 // postponeRouting turns an error into a postponement, which uses up no attempt. If the router dead-lettered an event,
@@ -72,13 +83,4 @@ func (r *Runner) postponeRouting(err error) error {
 		r.logLimiter.Do(func() { logging.Retry(r.log, err).Msg("events cannot be copied to webhook queues, trying again") })
 	}
 	return mesh.Postpone(time.Second, sibling.Fault{Err: err})
-}
-
-// writtenAt returns when an event was written. It prefers the timestamp in a UUIDv7 id, because a writer may backdate
-// Event.Time.
-func writtenAt(e *mesh.Event) time.Time {
-	if id, err := uuid.Parse(e.ID); err == nil && id.Version() == 7 {
-		return time.Unix(id.Time().UnixTime())
-	}
-	return e.Time
 }

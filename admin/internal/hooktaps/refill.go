@@ -33,6 +33,9 @@ func (w *watcher) refillGaps(ctx context.Context) error {
 	}
 	for name, gaps := range all {
 		i := slices.IndexFunc(gaps, func(g hookqueue.Gap) bool { return slices.Contains(own, g.Source) })
+		if i >= 0 && gaps[i].Holds { // the router extends it until the refill has caught up
+			gaps[i].Until = earlier(gaps[i].Until, later(gaps[i].Since, w.deps.Mesh.Now().UTC().Add(-clockskew.Servers)))
+		}
 		if i >= 0 && w.isDue(gaps[i], depths, name) {
 			err = errors.Join(err, w.refillGap(ctx, name, gaps[i], depths.Room(name)))
 		}
@@ -118,7 +121,8 @@ func (r *refill) run(ctx context.Context, room int) error {
 	if err := r.readPlaces(ctx); err != nil {
 		return err
 	}
-	if r.endpoint.Ordered {
+	overtaken := r.endpoint.Ordered && !r.gap.Holds
+	if overtaken {
 		room = max(room/2, 1) // each event may need a successor
 	}
 	after := r.gap.After
@@ -132,7 +136,7 @@ func (r *refill) run(ctx context.Context, room int) error {
 		after = row.Seq
 		return nil
 	})
-	if r.endpoint.Ordered {
+	if overtaken {
 		if err != nil && !errors.Is(err, errQueueLimit) {
 			return err
 		}

@@ -132,9 +132,9 @@ func (s *Snapshot) Backlogs() map[string]backlog {
 		}
 	}
 	for i := range s.Endpoints {
-		b := all[s.Endpoints[i].Subscription]
-		b.Undelivered += s.Endpoints[i].Waiting
-		all[s.Endpoints[i].Subscription] = b
+		if e := &s.Endpoints[i]; e.Queued {
+			all[e.Subscription] = backlog{Undelivered: e.Waiting}
+		}
 	}
 	return all
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
@@ -87,6 +88,9 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	}
 	share := float64(used) / float64(limit)
 	f.Found += fmt.Sprintf(" of %s (%.0f %%)", formatBytes(limit), 100*share)
+	if topology.IsFitted(info.Config) {
+		f.Found += "; it is small because NATS had no more room, see `jetmesh topology apply --change --size " + name + "=BYTES`"
+	}
 	if info.Config.Discard == jetstream.DiscardOld {
 		f.Found += "; when full, it drops the oldest messages"
 		if name == names.AuditStream() && share > streamFullErrorRatio {

@@ -82,6 +82,12 @@ func StreamOffline(err error) bool {
 	return ok && api.ErrorCode == codeStreamOffline
 }
 
+// HasNoStorage reports whether a server, cluster or account has refused a stream because of its size.
+func HasNoStorage(err error) bool {
+	api, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && (api.ErrorCode == codeNoStorage || isStorageFull(api))
+}
+
 // isStorageFull reports whether the servers that could hold a replica are up but full. Only the error's text says so.
 func isStorageFull(api *jetstream.APIError) bool {
 	return api.ErrorCode == codeNoPeers && strings.Contains(api.Description, "insufficient storage")

@@ -1,6 +1,7 @@
 package hookupgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -55,10 +56,11 @@ func (c *Conversion) openQueue(ctx context.Context, name string) (*queue, error)
 	})
 }
 
-// hasRoom keeps one place free, which [queue.moveRoutedBack] needs.
-func (q *queue) hasRoom() bool {
+// takeRoom reports whether a message fits, or is copied already. It keeps one place free, which [queue.moveRoutedBack] needs.
+func (c *Conversion) takeRoom(q *queue, msg *nats.Msg) bool {
 	depth := q.stream.CachedInfo().Config.MaxMsgsPerSubject
-	return depth <= 0 || int64(len(q.copied)+len(q.routed)) < depth-1
+	hasPlace := depth <= 0 || int64(len(q.copied)+len(q.routed)) < depth-1
+	return q.copied[msg.Header.Get(jetstream.MsgIDHeader)] || hasPlace && c.spareBytes.Add(-int64(msg.Size())) >= 0
 }
 
 func (q *queue) add(ctx context.Context, msg *nats.Msg) error {
@@ -98,21 +100,15 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error
 	if err != nil {
 		return err
 	}
-	// Replays come first, because no gap could bring them back.
-	err = c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
-		if !t.awaits(msg.Seq) || !e.passes(ev) {
-			return true, nil
-		}
-		c.spareBytes.Add(-int64(len(msg.Data)))
-		return true, q.add(ctx, ev.Message(q.subject, wire.QueuedID(ev.ID, t.name, fmt.Sprint("#", msg.Seq, wire.ConvertedSuffix))))
-	})
-	if err != nil {
-		return err
-	}
 	missed, err := c.trimmed(ctx, e, t)
 	if err != nil {
 		return err
 	}
+	replays, err := c.copyReplays(ctx, e, t, q) // first, because a gap is a poor substitute for them
+	if err != nil {
+		return err
+	}
+	missed = append(missed, replays...)
 	oldest := e.QueuedAt
 	for _, consumer := range e.Consumers {
 		err := c.eachEvent(ctx, t, c.bus.Names.ConsumerFilter(consumer), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
@@ -123,13 +119,9 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error
 				return true, nil
 			}
 			oldest = slices.MinFunc([]time.Time{oldest, msg.Time}, time.Time.Compare)
-			id := wire.QueuedID(ev.ID, t.name, wire.ConvertedSuffix)
-			if q.copied[id] {
-				return true, nil
-			}
-			queued := ev.Message(q.subject, id)
-			if !q.hasRoom() || c.spareBytes.Add(-int64(queued.Size())) < 0 {
-				missed = append(missed, gap{Consumer: consumer, Since: msg.Time, Until: e.QueuedAt})
+			queued := ev.Message(q.subject, wire.QueuedID(ev.ID, t.name, wire.ConvertedSuffix))
+			if !c.takeRoom(q, queued) {
+				missed = append(missed, gap{Consumer: consumer, Since: msg.Time, Until: e.QueuedAt, Holds: e.Ordered && len(q.routed) == 0})
 				return false, nil
 			}
 			return true, q.add(ctx, queued)
@@ -151,12 +143,38 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap) error
 	return q.moveRoutedBack(ctx)
 }
 
+// copyReplays copies the tap's replays and refills. For those that do not fit, it returns a gap from the oldest event on.
+func (c *Conversion) copyReplays(ctx context.Context, e *endpoint, t *tap, q *queue) (gaps []gap, err error) {
+	since, until := map[string]time.Time{}, time.Time{} // by consumer
+	err = c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+		if !t.awaits(msg.Seq) || !e.passes(ev) {
+			return true, nil
+		}
+		if queued := ev.Message(q.subject, wire.QueuedID(ev.ID, t.name, fmt.Sprint("#", msg.Seq, wire.ConvertedSuffix))); c.takeRoom(q, queued) {
+			return true, q.add(ctx, queued)
+		}
+		until = msg.Time
+		since[ev.Consumer] = slices.MinFunc([]time.Time{cmp.Or(since[ev.Consumer], until), hookstream.WrittenAt(ev.ID, ev.Time)}, time.Time.Compare)
+		r, revision, err := c.ledger.Record(ctx, t.name, ev.ID)
+		if r != nil && r.Generation > 0 && r.Generation == ev.Generation {
+			r.Generation = 0 // that of a refill's copy, which would otherwise count as outdated
+			_, err = c.ledger.Store(ctx, r, revision)
+		}
+		return true, err
+	})
+	for consumer, from := range since {
+		gaps = append(gaps, gap{Consumer: consumer, Since: from, Until: until})
+	}
+	return gaps, err
+}
+
 // A gap is a period whose events a queue gets from one outbox; see hookqueue.Gap.
 type gap struct {
 	Consumer string    `json:"consumer"`
 	Source   string    `json:"source"`
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
+	Holds    bool      `json:"holds,omitempty"`
 	After    int64     `json:"after,omitempty"`
 	Refusals int       `json:"refusals,omitempty"`
 	Events   int       `json:"events,omitempty"`

@@ -44,6 +44,9 @@ func (c *Conversion) Pending(ctx context.Context) (int, error) {
 
 // Run converts all endpoints. It needs the admin role.
 func (c *Conversion) Run(ctx context.Context) error {
+	if err := c.copyFailures(ctx); err != nil {
+		return fmt.Errorf("mesh: copy the failed requests to webhook endpoints: %w", err)
+	}
 	if left, err := c.Pending(ctx); err != nil || left == 0 {
 		return err
 	}

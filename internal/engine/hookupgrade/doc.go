@@ -8,6 +8,8 @@
 //  3. Copy the unacked messages. Those that do not fit, or were trimmed, become gaps, which admin servers refill.
 //  4. Delete the tap. Failure records, dead letters and the delivery log stay, since the queue has the tap's name.
 //
+// A mesh that had no log of failed requests gets one from its delivery log.
+//
 // Each step can be repeated, and no webhook process sends anything until all endpoints are converted. The package has
 // its own types for endpoints and gaps, because it reads and writes the formats of 0.8.
 package hookupgrade

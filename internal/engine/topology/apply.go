@@ -149,6 +149,9 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) && natsrights.Plain(denied.Subject) == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
 		return "", &meshtype.TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
 	}
+	if errors.As(err, new(*meshtype.PermissionError)) {
+		err = fmt.Errorf("%w; `jetmesh topology permissions` prints those that this release needs", err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("mesh: create stream %s: %w", want.Name, bus.ExplainPlacement(err))
 	}

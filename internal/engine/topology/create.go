@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
@@ -65,10 +68,30 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 			window, _ := time.ParseDuration(text)
 			again = natsconn.LowerLimit(&cfg.Duplicates, window)
 		}
+		if bus.HasNoStorage(err) && m.takesWhatIsLeft(asked) && cfg.MaxBytes > minFittedBytes {
+			again = natsconn.LowerLimit(&cfg.MaxBytes, cfg.MaxBytes/3*2) // a half could leave nothing of a round amount
+			cfg.Metadata = map[string]string{fittedKey: strconv.FormatInt(cfg.MaxBytes, 10)}
+		}
 		if !again {
 			return s, err
 		}
 	}
+}
+
+// takesWhatIsLeft reports whether a stream may be smaller than its default, so that a mesh fits where release 0.8 did.
+func (m *Manager) takesWhatIsLeft(asked jetstream.StreamConfig) bool {
+	hooks := hookstream.Of(m.bus.Names)
+	return asked.MaxBytes == 0 && (asked.Name == hooks.Queues() || asked.Name == hooks.Failures())
+}
+
+const minFittedBytes = 64 << 10
+
+// fittedKey is the entry of a stream's metadata that has the size which it got for lack of room.
+const fittedKey = "jetmesh.fitted"
+
+// IsFitted reports whether a stream still has the size which it got for lack of room.
+func IsFitted(cfg jetstream.StreamConfig) bool {
+	return cfg.Metadata[fittedKey] == strconv.FormatInt(cfg.MaxBytes, 10)
 }
 
 // allowConsumers raises the consumer limit of a stream that was made without one, if the account allows that.

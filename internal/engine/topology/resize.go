@@ -62,7 +62,10 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 		}
 		errs = append(errs, st.Err)
 	}
-	return states, errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return states, err
+	}
+	return states, m.upgrade(ctx) // it may have failed before the changes
 }
 
 // changeStream applies want's replicas and size. It refuses a stream that differs in other settings.

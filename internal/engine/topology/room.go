@@ -85,6 +85,9 @@ func (m *Manager) roomFor(ctx context.Context, account *jetstream.AccountInfo, t
 			}
 			cfg.MaxBytes = limit
 		}
+		if m.takesWhatIsLeft(asked[i]) {
+			cfg.MaxBytes = min(cfg.MaxBytes, minTotalBytes/32)
+		}
 		streams++
 		needed += cfg.MaxBytes
 	}

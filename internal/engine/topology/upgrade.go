@@ -121,11 +121,11 @@ func (m *Manager) UnconvertedEndpoints(ctx context.Context) (int, error) {
 // upgrade brings the stored data to this release's version. Every way to apply the topology as an admin passes here, so
 // a conversion belongs here too, and must be repeatable. Afterwards, no process that starts late holds up an admin.
 func (m *Manager) upgrade(ctx context.Context) error {
-	if err := m.Conversion.Run(ctx); err != nil {
+	from, metadata, err := m.storedVersion(ctx)
+	if err != nil || from >= roster.StoreVersion {
 		return err
 	}
-	_, metadata, err := m.storedVersion(ctx)
-	if err != nil {
+	if err := m.Conversion.Run(ctx); err != nil {
 		return err
 	}
 	err = m.bus.JS.SetStreamFields(ctx, m.versionedStream(), map[string]any{"metadata": withCurrentVersion(metadata)})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -103,4 +104,13 @@ func MatchesType(types []string, eventType string) bool {
 		begin, more := strings.CutSuffix(t, "*")
 		return t == eventType || more && strings.HasPrefix(eventType, begin)
 	})
+}
+
+// WrittenAt returns when an event was written. It prefers the timestamp in a UUIDv7 id, because a writer may backdate
+// the event's time.
+func WrittenAt(eventID string, eventTime time.Time) time.Time {
+	if id, err := uuid.Parse(eventID); err == nil && id.Version() == 7 {
+		return time.Unix(id.Time().UnixTime())
+	}
+	return eventTime
 }

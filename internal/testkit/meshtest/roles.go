@@ -52,6 +52,12 @@ func StartFirstReleaseRoles(tb testing.TB) *Roles {
 	return startRoles(tb, []byte(strings.Join(parts, "")))
 }
 
+// StartOutdatedRoles is like StartRoles, with the unchanged nats.conf of release 0.1.
+func StartOutdatedRoles(tb testing.TB) *Roles {
+	tb.Helper()
+	return startRoles(tb, firstRelease)
+}
+
 // StartRolesWith is like StartRoles, but the admin user may also publish to subjects, a list in the syntax of
 // nats.conf.
 func StartRolesWith(tb testing.TB, subjects string) *Roles {

@@ -16,8 +16,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/webhook"
 )
 
@@ -195,5 +197,19 @@ func testStoredEndpoints(t *testing.T, last, this release, moving bool) {
 			t.Errorf("event %s came with the id %s, want %s", number, got, id)
 		}
 		p.mu.Unlock()
+	}
+}
+
+func testUpgradeWithLittleRoom(t *testing.T, last, this release) {
+	for _, limit := range []natsd.Config{
+		{MaxStore: 8 << 30},
+		{ConfigText: []byte(`jetstream { max_file_store: 10GB }
+			accounts { A { jetstream { max_file: 8GB }, users: [{user: a, password: a}] } }
+			no_auth_user: a`)},
+	} {
+		d, env := deployment{t: t}, []string{"JETMESH_NATS_URL=" + natstest.Run(t, limit).URL()}
+		d.run(last, env, exitOK, "", "topology", "apply")
+		d.run(this, env, exitOK, "", "topology", "apply")
+		d.run(this, env, exitOK, "NATS had no more room", "doctor", "--database-url=")
 	}
 }

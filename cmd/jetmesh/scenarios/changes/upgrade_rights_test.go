@@ -27,6 +27,16 @@ grant select, insert on mesh.barrier to app;
 grant delete on mesh.saga, mesh.saga_step, mesh.barrier to app;
 grant usage on schema mesh to watcher; grant select on all tables in schema mesh to watcher; grant pg_monitor to watcher;`
 
+func TestUsersWithoutRightsOnTheQueuesAreToldSo(t *testing.T) {
+	t.Parallel()
+	code, out, errs := runCommand(t, "topology", "apply", "--nats-url", meshtest.StartOutdatedRoles(t).URL(mesh.RoleAdmin))
+	for _, want := range []string{"may not publish to $JS.API.STREAM.INFO.MESH_HOOKS", "jetmesh topology permissions"} {
+		if code != exitFailure || !strings.Contains(out+errs, want) {
+			t.Errorf("exit code %d, want 1 and %q\n%s%s", code, want, out, errs)
+		}
+	}
+}
+
 // A mesh that release 0.1 installed, with its users of NATS and Postgres as they were, does its whole work by this
 // program; also when a later release has migrated the schema already.
 func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {

@@ -38,6 +38,7 @@ func TestUpgradeFrom08(t *testing.T) {
 	t.Run("all that it has stored opens and finishes once", func(t *testing.T) { testStoredWork(t, last, this) })
 	t.Run("endpoints with durables", func(t *testing.T) { t.Parallel(); testStoredEndpoints(t, last, this, false) })
 	t.Run("endpoints that were moving to queues", func(t *testing.T) { t.Parallel(); testStoredEndpoints(t, last, this, true) })
+	t.Run("8 GB of storage", func(t *testing.T) { t.Parallel(); testUpgradeWithLittleRoom(t, last, this) })
 	t.Run("a team that comes late", func(t *testing.T) { testUpgradeOfATeamThatComesLate(t, last, this) })
 }
 
