@@ -189,7 +189,7 @@ paths:
       summary: "What fails, or was skipped, for the same reason; first what waits for a person, then the largest"
       description: >-
         Groups are exact: they count this outbox's events as they stand now, in its database. Of taps and of other outboxes, whose groups name a
-        subscription, they count failure records, and of a disabled webhook endpoint what its tap holds back. With errorText, groups count
+        subscription, they count failure records, and of a disabled webhook endpoint the events that wait for it. With errorText, groups count
         only the events that match.
       x-permission: outbox:event:view
       x-scoped: true

@@ -46,7 +46,7 @@ groups:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has been in flight for {{ $value | humanizeDuration }}. Find its subscription with `jetmesh subs ls`.'
           runbook_url: docs/operating/runbook.md#stuck-events
 
-      # The tap of a disabled webhook endpoint is idle on purpose, and has a separate alert.
+      # This covers the routers of webhook endpoints. A disabled endpoint that is an owner is idle on purpose, and has a separate alert.
       - alert: JetmeshSubscriptionNotServed
         expr: |
           max by (cluster, namespace, subscription, kind) (jetmesh_durable_idle_seconds) > 900

@@ -1,6 +1,7 @@
 // Package hookqueue stores and delivers the queues of webhook endpoints; see [mesh.Queue].
 //
-// A [Writer] stores a copy of each event, or a [Gap] when a queue is full. A [Runner] leases a share of the queues and
+// A [Writer] stores a copy of each event, or a [Gap] when a queue is full. An ordered queue's later events join that
+// gap until it is refilled. A [Runner] leases a share of the queues and
 // runs a worker for each non-empty queue, which decides which event runs next. The mesh makes the attempt itself, and
 // writes its failure record and dead letter.
 //

@@ -19,9 +19,9 @@ type Topology struct {
 	// MaxLedger, the oldest entries go earlier.
 	AuditRetention time.Duration
 
-	WebhookQueueBytes   int64 // size of all webhook endpoints' queues together; default MaxLedger, up to 512 MiB
+	WebhookQueueBytes   int64 // size of all webhook endpoints' queues together; default MaxLedger, up to 512 MiB, or what fits
 	WebhookQueueDepth   int64 // events in one endpoint's queue; default 10,000, at least 2
-	WebhookFailureBytes int64 // size of the log of failed webhook requests; default MaxLedger, up to 128 MiB
+	WebhookFailureBytes int64 // size of the log of failed webhook requests; default MaxLedger, up to 128 MiB, or what fits
 }
 
 // StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>.

@@ -52,7 +52,7 @@ max_payload: 1MB
 jetstream {
   store_dir: %q
   max_memory_store: 256MB
-  # The mesh's streams reserve 8 GB of it at their default sizes.
+  # The mesh's streams reserve 9 GB of it at their default sizes.
   max_file_store: 10GB
 }
 
