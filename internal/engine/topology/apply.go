@@ -107,6 +107,9 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 		return refusal == nil
 	})
 	for _, want := range m.streamsOfUser(ctx, t) {
+		if m.takesWhatIsLeft(want) && slices.ContainsFunc(errs, bus.HasNoStorage) {
+			continue // it would stay small after the operator has made room
+		}
 		st := meshtype.StreamState{Stream: want.Name, State: meshtype.StreamExists}
 		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created, mayCreate)
 		if refusal != nil {
@@ -148,9 +151,6 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 	}
 	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) && natsrights.Plain(denied.Subject) == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
 		return "", &meshtype.TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
-	}
-	if errors.As(err, new(*meshtype.PermissionError)) {
-		err = fmt.Errorf("%w; `jetmesh topology permissions` prints those that this release needs", err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("mesh: create stream %s: %w", want.Name, bus.ExplainPlacement(err))

@@ -40,7 +40,7 @@ func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Cont
 // adviseAdminUser adds the advice to connect as the admin user to a NATS permission error.
 func adviseAdminUser(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
+		return fmt.Errorf("%w; this command needs the admin user of nats.conf, with the permissions that `jetmesh topology permissions` prints: give its URL in --nats-url or JETMESH_NATS_URL", err)
 	}
 	return err
 }
