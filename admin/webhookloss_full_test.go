@@ -11,12 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/admin/client"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -117,6 +122,13 @@ func (l *lossyStore) kill(change func() error) {
 	meshtest.Await(l.t, "the connection to be back", func() bool { return l.env.NC.IsConnected() && l.env.NC.Stats().Reconnects > reconnects })
 }
 
+func (l *lossyStore) restart() {
+	l.t.Helper()
+	reconnects := l.env.NC.Stats().Reconnects
+	l.check(l.nats.Restart(l.t.Context()))
+	meshtest.Await(l.t, "the connection to be back", func() bool { return l.env.NC.IsConnected() && l.env.NC.Stats().Reconnects > reconnects })
+}
+
 func (l *lossyStore) loseStore() {
 	l.kill(func() error { return os.RemoveAll(l.dir) })
 	meshtest.On(l.t, l.env.Pool, l.env.NC) // creates the streams
@@ -192,9 +204,7 @@ func TestRestartOfNATSRepeatsNoWebhook(t *testing.T) {
 		depths, err := l.queues.Depths(t.Context(), "*")
 		return err == nil && len(depths.Waiting) == 1 && depths.Waiting[e.Subscription] == len(ids)
 	})
-	reconnects := l.env.NC.Stats().Reconnects
-	l.check(l.nats.Restart(t.Context()))
-	meshtest.Await(t, "the connection to be back", func() bool { return l.env.NC.IsConnected() && l.env.NC.Stats().Reconnects > reconnects })
+	l.restart()
 	awaitCheckpoint(t, l.env, `document ->> 'run' like '%' || $1`, l.env.NC.ConnectedServerId())
 	l.set(e, "enable")
 	l.awaitEmptyQueues()
@@ -202,6 +212,100 @@ func TestRestartOfNATSRepeatsNoWebhook(t *testing.T) {
 		if got := c.received(); len(got) != len(ids) {
 			t.Errorf("got %d webhooks for %d events", len(got), len(ids))
 		}
+	}
+}
+
+func TestRestartOfNATSRepeatsNoDiscardedWebhookNorItsSuccessor(t *testing.T) {
+	t.Parallel()
+	l := newLossyStore(t)
+	ctx, m := t.Context(), l.admin.Service.Mesh
+	c, e := l.endpoint(`,"ordered":true,"maxRetries":1`)
+	awaitCheckpoint(t, l.env, `true`)
+	l.stop() // so that the restart puts all events in doubt
+	c.knows("another secret")
+	writeOrders(l.env, 1)
+	var dead []mesh.DeadLetter
+	meshtest.Await(t, "the dead letter", func() bool {
+		dead, _, _ = m.DeadLetters(ctx, mesh.DeadFilter{Subscription: e.Subscription}, 1, "")
+		return len(dead) == 1
+	})
+	l.check(upkeep.Discard(ctx, m, dead[0].Seq, "ann"))
+	c.knows(hookSecret)
+	next := writeOrders(l.env, 1)
+	c.await(t, 1, next...)
+	l.awaitEmptyQueues()
+	l.restart()
+	serve(t, l.env)
+	awaitCheckpoint(t, l.env, `document ->> 'run' like '%' || $1`, l.env.NC.ConnectedServerId())
+	l.awaitEmptyQueues()
+	if got := c.received(); !slices.Equal(got, next) {
+		t.Errorf("got %v, want %v", got, next)
+	}
+}
+
+func TestLossNamesAQuietOutboxUntilItIsForgotten(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]func(*lossyStore){"store": (*lossyStore).loseStore, "latest writes": (*lossyStore).restart} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l, ctx := newLossyStore(t), t.Context()
+			quiet := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), l.env.NC)
+			_, stop := quiet.Relay(outbox.RelayConfig{})
+			c, e := l.endpoint("")
+			c.await(t, 1, writeOrders(quiet, 1)...)
+			awaitCheckpoint(t, l.env, `json_array_length(document -> 'senders') = 1`)
+			stop()
+			own, err := outbox.DefaultSchema.Sources(ctx, quiet.Pool)
+			l.check(err)
+			named := func() bool {
+				gaps, _ := l.queues.Gaps(ctx)
+				return slices.ContainsFunc(gaps[e.Subscription], func(g hookqueue.Gap) bool { return g.Source == own.Source })
+			}
+			fault(l)
+			meshtest.Await(t, "a gap of the outbox", named)
+			meshtest.Await(t, "the outbox to be forgotten", func() bool {
+				_, _ = upkeep.ForgetOutbox(ctx, l.admin.Service.Mesh, own.Source, nil) // refused while its relay seems to run
+				return !named() && l.sql(`select from mesh.admin_backup where bucket = 'webhook-queues' and document -> 'senders' is null`) == 1
+			})
+		})
+	}
+}
+
+// Only a failed request shows the restart of a server that is not the connection's, and a stopped admin server makes none.
+func TestNewAdminServerFindsALossOnAnotherNATSServer(t *testing.T) {
+	t.Parallel()
+	cluster, ctx := natstest.Cluster(t), t.Context()
+	connect := func(node *natstest.Node) *nats.Conn {
+		nc, err := mesh.Connect(node.URL())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(nc.Close)
+		return nc
+	}
+	pool := pgtest.Pool(t, meshtest.Migrate)
+	names := hookstream.Of(meshtest.On(t, pool, connect(cluster.All[0])).NewMesh().Names)
+	holder := slices.Index(cluster.All, cluster.StreamLeader(names.Queues()))
+	env := meshtest.On(t, pool, connect(cluster.All[(holder+1)%3]))
+	env.Relay(outbox.RelayConfig{})
+	runEndpoints(t, env)
+	l := &lossyStore{server: serve(t, env), queues: hookqueue.Of(env.NewMesh())}
+	_, e := l.endpoint("")
+	l.set(e, "disable")
+	awaitCheckpoint(t, env, `true`)
+	l.stop()
+	writeOrders(env, 1)
+	l.awaitQueued(e, 1)
+	stream, err := env.NewMesh().JetStream().Stream(ctx, names.Queues())
+	l.check(err)
+	l.check(stream.Purge(ctx, jetstream.WithPurgeSubject(names.QueueSubject(e.Subscription))))
+	serve(t, env)
+	awaitCheckpoint(t, env, `document #> array['waits', $1, 'gaps'] is not null`, e.Subscription)
+
+	near, err := hookqueue.Of(meshtest.On(t, pool, connect(cluster.All[holder])).NewMesh()).StreamState(ctx)
+	far, err2 := l.queues.StreamState(ctx)
+	if l.check(errors.Join(err, err2)); !far.Continues(near.Run) {
+		t.Errorf("the run %q looks like a restart of %q", far.Run, near.Run)
 	}
 }
 
@@ -272,10 +376,13 @@ func TestReplayThatAnOldReleaseOwesIsSent(t *testing.T) {
 	l.stop()
 	m := l.admin.Service.Mesh
 	bucket, key := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}, "owed-replay."+e.Id
-	owed := fmt.Sprintf(`{"endpoint":%q,"since":%q,"until":%q}`, e.Id, time.Now().Add(-2*time.Hour).Format(time.RFC3339), time.Now().Add(-time.Minute).Format(time.RFC3339))
+	owed := fmt.Sprintf(`{"endpoint":%q,"since":%q,"until":%q,"purged":{"another outbox":%[3]q}}`, e.Id, time.Now().Add(-2*time.Hour).Format(time.RFC3339), time.Now().Add(-time.Minute).Format(time.RFC3339))
 	_, err := bucket.Put(t.Context(), key, []byte(owed), 0, 0)
 	l.check(err)
 	serve(t, l.env)
 	c.await(t, 1, id)
 	meshtest.Await(t, "the replay to be forgotten", func() bool { _, _, found, err := bucket.Get(t.Context(), key); return err == nil && !found })
+	if st, err := l.admin.Service.EndpointStates.Get(t.Context(), e.Subscription, endpoints.StateKey); err != nil || st.LostSince.IsZero() {
+		t.Errorf("got the state %+v, %v; want a report of the purged events", st, err)
+	}
 }

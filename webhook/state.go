@@ -126,7 +126,7 @@ func (s States) get(ctx context.Context, subscription, endpoint string) (st Stat
 }
 
 // Enable resumes deliveries to an endpoint. by names the operator who requests it. If the endpoint is already enabled,
-// Enable clears [State].LostSince, and accepts what is [Unsent].
+// Enable clears [State].LostSince and PurgeAt, and accepts what is [Unsent].
 func (s States) Enable(ctx context.Context, subscription, endpoint, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Reason: reason, ChangedBy: by})
 }
@@ -149,7 +149,7 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 		}
 		overrules := to.disabledByOperator() && !st.disabledByOperator()
 		calm := st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now())
-		reported := !st.LostSince.IsZero() || st.Unsent != st.Unsent.accepted()
+		reported := !st.LostSince.IsZero() || !st.PurgeAt.IsZero() || st.Unsent != st.Unsent.accepted()
 		dismisses := reported && !to.ByTenant && !to.Disabled && !st.Disabled
 		if !overrules && !dismisses && st.Disabled == to.Disabled && calm {
 			return false
@@ -157,6 +157,7 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 		st.replace(to)
 		if dismisses {
 			st.LostSince = time.Time{}
+			st.PurgeAt, st.PurgedBy = time.Time{}, "" // an outbox that still exists sets them again
 			st.Unsent = st.Unsent.accepted()
 		}
 		st.ChangedAt = s.m.Now().UTC()

@@ -236,7 +236,7 @@ func subscribersOf(pauses []Pause) (names []string) {
 	return names
 }
 
-// pausesOf names each subscriber once. A webhook endpoint that is moving to a queue has two pauses.
+// pausesOf names each subscriber once, in sorted order.
 func pausesOf(stored []registry.Pause) (list []Pause) {
 	byName := map[string]Pause{}
 	for _, p := range stored {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,8 @@ import (
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -84,14 +87,45 @@ func (s Store) ReplaceWitness(ctx context.Context, source string, old, next Witn
 	return stream.Purge(ctx, jetstream.WithPurgeSubject(msg.Subject), jetstream.WithPurgeKeep(1))
 }
 
+// MarkSender notes in the stream that the queues get an outbox's events. It waits for no answer.
+func (s Store) MarkSender(source string) {
+	mark := &nats.Msg{Subject: s.names.WitnessSubject(hookstream.SenderMark + source), Header: nats.Header{jetstream.ExpectedLastSubjSeqHeader: {"0"}}}
+	_ = s.m.Conn().PublishMsg(mark) // the caller's next write reports an error
+}
+
+// ForgetSender removes the mark and the gaps of an outbox that is gone.
+func (s Store) ForgetSender(ctx context.Context, source string) error {
+	if _, err := s.js.PurgeSubject(ctx, s.names.Queues(), s.names.WitnessSubject(hookstream.SenderMark+source)); err != nil {
+		return err
+	}
+	all, err := s.Gaps(ctx)
+	isOwn := func(g Gap) bool { return g.Source == source }
+	for name, gaps := range all {
+		if err == nil && slices.ContainsFunc(gaps, isOwn) {
+			_, err = kv.Change(ctx, s.floors, floors.QueueGaps.Key(name), func(gaps *[]Gap, found bool) bool {
+				*gaps = slices.DeleteFunc(*gaps, isOwn)
+				return found
+			})
+		}
+	}
+	return err
+}
+
 // A StreamState changes with every message of the queues' stream.
 type StreamState struct {
 	// Run changes whenever the stream may have lost messages: with its leader, and when its only server restarts.
 	Run string
 	// Remote is true if that server is not the connection's. Only a failed request then shows its restart.
 	Remote bool
+	// Created identifies the stream. It changes when the store is lost.
+	Created int64
 
 	lastSeq, messages uint64
+}
+
+// Continues reports whether a Run is still the stream's. That Run may be from another connection, which knew the server.
+func (st StreamState) Continues(run string) bool {
+	return run == st.Run || st.Remote && strings.HasPrefix(run, st.Run+" ")
 }
 
 // StreamState takes one request.
@@ -101,7 +135,7 @@ func (s Store) StreamState(ctx context.Context) (StreamState, error) {
 		return StreamState{}, err
 	}
 	info, nc := stream.CachedInfo(), s.m.Conn()
-	st := StreamState{Run: fmt.Sprint(info.Created.UnixNano()), lastSeq: info.State.LastSeq, messages: info.State.Msgs}
+	st := StreamState{Run: fmt.Sprint(info.Created.UnixNano()), Created: info.Created.UnixNano(), lastSeq: info.State.LastSeq, messages: info.State.Msgs}
 	switch c := info.Cluster; {
 	case c != nil && c.LeaderSince != nil:
 		st.Run += fmt.Sprint(" ", c.LeaderSince.UnixNano())

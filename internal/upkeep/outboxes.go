@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -38,9 +39,9 @@ func UnreadOutcomes(ctx context.Context, m *mesh.Mesh) (map[string]uint64, error
 	return unread, nil
 }
 
-// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable and its report on
-// topics. Deleting only the durable would free no space. If confirm is not nil, it is first called with the number of
-// messages, and can abort by returning an error. ForgetOutbox needs the admin role.
+// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable, its report on
+// topics and its gaps in webhook queues. Deleting only the durable would free no space. If confirm is not nil, it is first
+// called with the number of messages, and can abort by returning an error. ForgetOutbox needs the admin role.
 func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func(messages uint64) error) (purged uint64, err error) {
 	if id, err := uuid.Parse(source); err != nil || id.String() != source { // a wildcard would purge other outboxes' outcomes
 		return 0, fieldErrorf("source", "must be a UUID as `jetmesh doctor` prints it, not %.60q", source)
@@ -63,7 +64,12 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 	if err != nil {
 		return 0, err
 	}
-	if !seen.Exists && unread[source] == 0 && report.Source == "" {
+	queues := hookqueue.Of(m)
+	depths, err := queues.Depths(ctx, "*")
+	if err != nil {
+		return 0, err
+	}
+	if !seen.Exists && unread[source] == 0 && report.Source == "" && !slices.Contains(depths.Senders, source) {
 		return 0, ErrNoOutbox
 	}
 	if confirm != nil {
@@ -71,6 +77,9 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 			return 0, err
 		}
 		return ForgetOutbox(ctx, m, source, nil) // check again: a relay may have started in the meantime
+	}
+	if err := queues.ForgetSender(ctx, source); err != nil {
+		return 0, err
 	}
 	if err := reports.MarkRetired(ctx, report); err != nil {
 		return 0, err

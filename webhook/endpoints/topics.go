@@ -36,7 +36,8 @@ func (e *Endpoint) checkTopics() error {
 
 // SyncTopics subscribes [TopicsConsumer] to the types that endpoints take, and unsubscribes it from all others. Create,
 // Update and Remove call it, and the admin server repeats it in case they failed to.
-func (r Registry) SyncTopics(ctx context.Context) error {
+// The types of the lost endpoints, which NATS lacks for now, count too.
+func (r Registry) SyncTopics(ctx context.Context, lost ...*Endpoint) error {
 	m := r.documents.Mesh
 	store := subscribers.Open(m.JetStream(), m.Names)
 	for { // check again after a write: an endpoint that was created meanwhile may have relied on the earlier state
@@ -44,7 +45,7 @@ func (r Registry) SyncTopics(ctx context.Context) error {
 			return err
 		}
 		list, broken := r.directory.all()
-		wanted, changed := wantedTopics(list), false
+		wanted, changed := wantedTopics(slices.Concat(list, lost)), false
 		if len(wanted) == 0 {
 			if stored, err := store.Get(ctx, TopicsConsumer); err != nil || len(stored[0].Topics) == 0 {
 				return err

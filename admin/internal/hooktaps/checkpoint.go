@@ -23,13 +23,32 @@ type checkpoint struct {
 	Source  string           `json:"source"`  // the outbox's id in the witness's subject
 	Witness int64            `json:"witness"` // the number of the latest [hookqueue.Witness]
 	Run     string           `json:"run"`     // see [hookqueue.StreamState]
+	Home    home             `json:"home"`    // a possible clone keeps its original's, until an operator has restored the endpoints
 	Routed  hookqueue.Routed `json:"routed"`
 	Waits   map[string]wait  `json:"waits,omitempty"`   // by queue; an empty queue has none
 	Watched []string         `json:"watched,omitempty"` // the outboxes that have a witness
-	Senders []string         `json:"senders,omitempty"` // the outboxes whose events have ever reached a queue
+	Senders []string         `json:"senders,omitempty"` // the outboxes whose events have reached a queue
 	Unknown span             `json:"unknown,omitzero"`  // a loss may hide endpoints that were created in it, and that only other outboxes have copied
 
 	revision int64 // 0 if none is stored
+}
+
+// A home identifies the servers of a checkpoint. A clone of the database with its own NATS differs in both parts.
+type home struct {
+	Postgres int64 `json:"postgres"` // when the server started, in microseconds
+	Store    int64 `json:"store"`    // when the queues' stream was created
+}
+
+func (h home) overlaps(o home) bool {
+	return h != home{} && (h.Postgres == o.Postgres || h.Store == o.Store)
+}
+
+func (t *Reconciler) readHome(ctx context.Context, stream hookqueue.StreamState) (home, error) {
+	var start time.Time
+	if err := (readcommitted.DB{Pool: t.deps.DB}).QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&start); err != nil {
+		return home{}, fmt.Errorf("admin: read when Postgres started: %w", err)
+	}
+	return home{start.UnixMicro(), stream.Created}, nil
 }
 
 type span struct {
@@ -54,6 +73,10 @@ const routingDelay = 10 * time.Second
 
 func (c *checkpoint) owes() bool {
 	return c != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.Waits)), func(w wait) bool { return w.Owed })
+}
+
+func (c *checkpoint) hasGaps() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(c.Waits)), func(w wait) bool { return len(w.Gaps) > 0 })
 }
 
 // isOwed reports whether NATS lacked an endpoint at the checkpoint.

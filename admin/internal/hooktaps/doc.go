@@ -13,4 +13,7 @@
 // An older or missing witness proves a loss. After a restart of NATS, only the events since the witness are in doubt.
 // Either way, each queue gets a gap from there to the present, and an ordinary refill sends it. The refill leaves out
 // what the queue or the delivery log has. A lost endpoint gets its gap once package backup has restored it.
+//
+// A physical clone of the database with an empty NATS looks like a lost store. So endpoints are restored only if the
+// checkpoint was made on this run of Postgres, with this store, or in the sight of this process.
 package hooktaps

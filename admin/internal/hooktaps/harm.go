@@ -50,9 +50,18 @@ func (t *Reconciler) warnOfPurge(ctx context.Context, list []*endpoints.Endpoint
 	if c == nil {
 		return nil
 	}
-	warned := map[string]bool{}
+	warned := map[string]string{} // by which outbox
 	for _, st := range states {
-		warned[st.Subscription] = st.PurgedBy == c.Source
+		if st.PurgedBy != "" {
+			warned[st.Subscription] = st.PurgedBy
+		}
+	}
+	if len(warned) > 0 {
+		own, err := t.deps.OwnSources(ctx)
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(warned, func(_, source string) bool { return !slices.Contains(own, source) })
 	}
 	since := map[*endpoints.Endpoint]time.Time{}
 	for _, e := range list {
@@ -73,21 +82,20 @@ func (t *Reconciler) warnOfPurge(ctx context.Context, list []*endpoints.Endpoint
 	maps.DeleteFunc(since, func(e *endpoints.Endpoint, from time.Time) bool {
 		name := endpoints.SubscriptionOf(e.ID)
 		due := retention > 0 && from.Before(critical)
-		stays := due && warned[name]
+		stays := due && warned[name] == c.Source
 		if stays {
 			delete(warned, name)
 		}
 		return !due || stays
 	})
 	var err error
-	for name, ended := range warned {
-		if ended {
-			err = errors.Join(err, t.deps.EndpointStates.NotePurge(ctx, name, endpoints.StateKey, c.Source, time.Time{}))
-		}
+	for name, source := range warned {
+		err = errors.Join(err, t.deps.EndpointStates.NotePurge(ctx, name, endpoints.StateKey, source, time.Time{}))
 	}
-	if err != nil || len(since) == 0 {
+	if err != nil || len(since) == 0 || now.Sub(time.Unix(t.scannedAt.Load(), 0)) < retention/100 {
 		return err
 	}
+	t.scannedAt.Store(now.Unix())
 	sent, err := summarize(ctx, t.deps.Operator, since, critical) // the events that wait may be another outbox's
 	for e, from := range since {
 		hasRows := func(consumer string) bool { _, found := sent.firstFor(e, consumer, from); return found }

@@ -24,36 +24,34 @@ func (w *watcher) repair(ctx context.Context, next, last *checkpoint, witness ho
 		}
 	}
 	var lost map[string]*endpoints.Endpoint
-	if inDoubt || last.owes() {
+	if inDoubt || last.owes() || !w.isOriginal(last, v.home) {
 		var err error
 		if lost, err = w.deps.Backup.Endpoints(ctx); err != nil {
 			return err
 		}
 	}
 	since := map[*endpoints.Endpoint]time.Time{}
-	for _, e := range v.list {
+	for _, e := range v.all {
 		delete(lost, e.ID)
 		noteKnown(e)
-		if inDoubt || last.isOwed(e) {
+		if e.Queued() && (inDoubt || last.isOwed(e)) {
 			since[e] = last.lostFrom(e, witness)
 		}
 	}
 	for id, e := range lost {
 		noteKnown(e)
-		if e.Queued() {
-			next.Waits[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
-		}
+		next.Waits[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
 	}
 	if len(since) == 0 {
 		return nil
 	}
-	sources, err := w.allOutboxes(ctx)
+	own, err := w.refillableSources(ctx)
 	if err != nil {
 		return err
 	}
 	// An outbox without an admin server repairs nothing. If it sends webhooks, a gap says so, and waits for one.
-	unwatched := slices.DeleteFunc(slices.Clone(sources[1:]), func(source string) bool {
-		return !slices.Contains(last.Senders, source) || slices.Contains(last.Watched, source) || slices.Contains(v.depths.Witnesses, source)
+	unwatched := slices.DeleteFunc(slices.Clone(next.Senders), func(source string) bool {
+		return slices.Contains(own, source) || slices.Contains(last.Watched, source) || slices.Contains(v.depths.Witnesses, source)
 	})
 	sent, err := summarize(ctx, w.deps.Operator, since, v.routed.At)
 	if err != nil {
@@ -68,16 +66,17 @@ func (w *watcher) repair(ctx context.Context, next, last *checkpoint, witness ho
 			return !from.After(g.Since) || slices.ContainsFunc(v.gaps[name], g.IsWithin)
 		})
 		for _, consumer := range e.Consumers {
-			gap := hookqueue.Gap{Consumer: consumer, Source: sources[0], Since: from, Until: v.routed.At, Lost: true}
+			gap := hookqueue.Gap{Consumer: consumer, Source: own[0], Since: from, Until: v.routed.At, Lost: true}
 			if start, found := sent.firstFor(e, consumer, from); found || proven && waited { // a refill reports purged events
 				gap.Start = start
 				gaps = append(gaps, gap)
 			}
+			gap.Start = 0
+			if proven {
+				gap.Events = 1 // so that the queue counts as behind
+			}
 			for _, gap.Source = range unwatched {
-				if proven {
-					gap.Start, gap.Events = 0, 1 // so that the queue counts as behind
-					gaps = append(gaps, gap)
-				}
+				gaps = append(gaps, gap)
 			}
 		}
 		for _, gap := range gaps {
@@ -105,6 +104,7 @@ func (t *Reconciler) convertOwedReplays(ctx context.Context, list []*endpoints.E
 		Endpoint     string
 		Since, Until time.Time
 		Made         []string
+		Purged       map[string]time.Time // the outboxes of Made that lacked some events
 
 		key      string
 		revision uint64
@@ -124,6 +124,10 @@ func (t *Reconciler) convertOwedReplays(ctx context.Context, list []*endpoints.E
 	}
 	for _, r := range replays {
 		if i := slices.IndexFunc(list, func(e *endpoints.Endpoint) bool { return e.ID == r.Endpoint }); i >= 0 {
+			if len(r.Purged) > 0 {
+				_, failed := t.deps.EndpointStates.NoteLost(ctx, endpoints.SubscriptionOf(r.Endpoint), endpoints.StateKey, r.Since)
+				err = errors.Join(err, failed)
+			}
 			for _, source := range slices.DeleteFunc(slices.Clone(sources), func(s string) bool { return slices.Contains(r.Made, s) }) {
 				for _, consumer := range list[i].Consumers {
 					gap := hookqueue.Gap{Consumer: consumer, Source: source, Since: r.Since, Until: r.Until, Lost: true, Events: 1}

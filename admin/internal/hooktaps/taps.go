@@ -29,6 +29,7 @@ type Reconciler struct {
 
 	checkpoint atomic.Pointer[checkpoint] // the latest that this server has stored
 	converted  atomic.Bool                // convertOwedReplays has succeeded
+	scannedAt  atomic.Int64               // when warnOfPurge last read the rows, in Unix seconds
 }
 
 // NewReconciler returns a Reconciler. Run both [Reconciler.Run] and [Reconciler.WatchQueues].
@@ -132,17 +133,23 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// syncTopics waits while NATS may lack endpoints, because unsubscribing would drop their events that are not copied yet.
+// syncTopics keeps the topics of lost endpoints, because unsubscribing would drop their events that are not copied yet.
+// So it waits for a checkpoint that names them.
 func (t *Reconciler) syncTopics(ctx context.Context) error {
 	stream, err := hookqueue.Of(t.deps.Mesh).StreamState(ctx)
 	c := t.checkpoint.Load()
 	if err == nil && c == nil {
 		c, err = t.loadCheckpoint(ctx)
 	}
-	if err != nil || c.owes() || c.revision > 0 && c.Run != stream.Run {
+	var lost map[string]*endpoints.Endpoint
+	if err == nil && c.owes() {
+		lost, err = t.deps.Backup.Endpoints(ctx)
+	}
+	if err != nil || c.revision > 0 && !stream.Continues(c.Run) {
 		return err
 	}
-	return t.deps.Endpoints.SyncTopics(ctx)
+	maps.DeleteFunc(lost, func(_ string, e *endpoints.Endpoint) bool { return !c.isOwed(e) })
+	return t.deps.Endpoints.SyncTopics(ctx, slices.Collect(maps.Values(lost))...)
 }
 
 // remove deletes a tap with its failure records and its delivery log. It fails while a process still runs the tap, and

@@ -18,6 +18,8 @@ const (
 	watchInterval = 3 * time.Second
 	// quietInterval is the time between looks at the routers and gaps while the queues' stream does not change.
 	quietInterval = 15 * time.Second
+	// owedInterval is the time between looks at the copies of endpoints that NATS lacks. One may have been removed.
+	owedInterval = time.Minute
 	// waitsPerInterval slows the checkpoints down when they are large.
 	waitsPerInterval = 2000
 	// maxFirstLookups bounds the queues whose oldest event is read for one checkpoint. Each read returns a payload.
@@ -32,7 +34,8 @@ type watcher struct {
 	stream   hookqueue.StreamState // at the last look
 	lookedAt time.Time
 	busy     bool   // the last look has left work, such as a gap
-	unheard  bool   // a request for the stream's state has failed since the last checkpoint
+	unheard  bool   // since the last checkpoint, this server has started, or a request for the stream's state has failed
+	known    home   // the latest home that this server has seen with all endpoints
 	facts    string // what the last checkpoint was made from
 	storedAt time.Time
 	heldAt   time.Time // the latest time at which those facts still held, by the mesh's clock
@@ -40,7 +43,7 @@ type watcher struct {
 
 // WatchQueues runs until ctx ends. It enqueues this outbox's events that a full queue has left out, or that NATS has lost.
 func (t *Reconciler) WatchQueues(ctx context.Context) error {
-	w := &watcher{Reconciler: t, queues: hookqueue.Of(t.deps.Mesh)}
+	w := &watcher{Reconciler: t, queues: hookqueue.Of(t.deps.Mesh), unheard: true}
 	for range retry.NowAndEvery(ctx, watchInterval) {
 		if err := w.step(ctx); err != nil && ctx.Err() == nil {
 			w.busy = true
@@ -56,11 +59,12 @@ func (w *watcher) step(ctx context.Context) error {
 		w.unheard = true
 		return err
 	}
-	if stream == w.stream && !w.busy && time.Since(w.lookedAt) < quietInterval && w.deps.Backup.WebhooksLostAt().IsZero() {
-		return nil
+	err = w.restoreEndpoints(ctx, stream)
+	if stream == w.stream && !w.busy && time.Since(w.lookedAt) < quietInterval && !w.deps.Backup.WebhooksLostAt().After(w.storedAt) {
+		return err
 	}
 	w.stream, w.lookedAt, w.busy = stream, time.Now(), false
-	err = errors.Join(w.restoreEndpoints(ctx), w.look(ctx))
+	err = errors.Join(err, w.look(ctx))
 	if err != nil || w.busy {
 		err = errors.Join(err, w.refillGaps(ctx))
 	}
@@ -70,9 +74,16 @@ func (w *watcher) step(ctx context.Context) error {
 // restoreDelay lets the admin servers of the other outboxes tell which endpoints were removed. This one may have missed that.
 const restoreDelay = 15 * time.Second
 
-func (w *watcher) restoreEndpoints(ctx context.Context) error {
+func (w *watcher) restoreEndpoints(ctx context.Context, stream hookqueue.StreamState) error {
 	if lostAt := w.deps.Backup.WebhooksLostAt(); lostAt.IsZero() || time.Since(lostAt) < restoreDelay {
 		return nil
+	}
+	last, err := w.loadCheckpoint(ctx)
+	if err != nil {
+		return err
+	}
+	if here, err := w.readHome(ctx, stream); err != nil || !w.isOriginal(last, here) { // the check admin.backup calls an operator
+		return err
 	}
 	if _, err := w.refillableSources(ctx); err != nil {
 		return err
@@ -82,14 +93,23 @@ func (w *watcher) restoreEndpoints(ctx context.Context) error {
 	}
 	restored, err := w.deps.Backup.RestoreWebhooks(ctx)
 	if restored > 0 {
+		w.busy = true
 		err = errors.Join(err, w.Reconcile(ctx))
 	}
 	return err
 }
 
+// isOriginal reports whether the checkpoint was made on this server of Postgres, with this store of NATS, or in the sight
+// of this process. Otherwise the database may be a physical clone with its own NATS, which must send nothing to partners.
+func (w *watcher) isOriginal(c *checkpoint, here home) bool {
+	return c.Home.overlaps(here) || c.Home.overlaps(w.known)
+}
+
 // A view is what NATS says about the queues. Its parts are read in this order, so that an event which moves on meanwhile
 // is in one of them.
 type view struct {
+	home   home
+	all    []*endpoints.Endpoint
 	list   []*endpoints.Endpoint // those with a queue
 	routed hookqueue.Routed
 	gaps   map[string][]hookqueue.Gap
@@ -99,10 +119,13 @@ type view struct {
 }
 
 func (w *watcher) read(ctx context.Context) (v view, err error) {
-	if v.list, err = w.deps.Endpoints.Current(ctx); err != nil {
+	if v.home, err = w.readHome(ctx, w.stream); err != nil {
 		return v, err
 	}
-	v.list = slices.DeleteFunc(v.list, func(e *endpoints.Endpoint) bool { return !e.Queued() })
+	if v.all, err = w.deps.Endpoints.Current(ctx); err != nil {
+		return v, err
+	}
+	v.list = slices.DeleteFunc(slices.Clone(v.all), func(e *endpoints.Endpoint) bool { return !e.Queued() })
 	var positions map[string]uint64
 	if v.routed, positions, err = w.readRouters(ctx, v.list); err != nil {
 		return v, err
@@ -111,7 +134,7 @@ func (w *watcher) read(ctx context.Context) (v view, err error) {
 		return v, err
 	}
 	v.depths, err = w.queues.Depths(ctx, "*")
-	v.facts = fmt.Sprint(w.stream.Run, len(v.list), positions, v.routed.Behind, v.gaps, v.depths.Waiting, v.depths.Witnesses, v.depths.Senders)
+	v.facts = fmt.Sprint(w.stream.Run, v.home, len(v.all), len(v.list), positions, v.routed.Behind, v.gaps, v.depths.Waiting, v.depths.Witnesses, v.depths.Senders)
 	return v, err
 }
 
@@ -178,8 +201,8 @@ func (w *watcher) look(ctx context.Context) error {
 	last := w.checkpoint.Load()
 	w.unheard = w.unheard && w.stream.Remote
 	inDoubt := w.unheard || w.deps.Backup.WebhooksLostAt().After(w.storedAt)
-	if v.facts == w.facts && !inDoubt {
-		w.heldAt, w.busy = v.routed.At, len(v.gaps) > 0 || last.owes()
+	if v.facts == w.facts && !inDoubt && (!last.owes() || time.Since(w.storedAt) < owedInterval) {
+		w.heldAt, w.busy = v.routed.At, last.hasGaps()
 		return nil
 	}
 	w.busy = true // a delivery or an ack may be under way
@@ -212,11 +235,24 @@ func (w *watcher) look(ctx context.Context) error {
 			witness.Routed.At = w.heldAt
 		}
 	}
-	inDoubt = inDoubt || last.Run != w.stream.Run || witness.Number < last.Witness
+	inDoubt = inDoubt || !w.stream.Continues(last.Run) || witness.Number < last.Witness
 	next := &checkpoint{Source: own[0], Run: w.stream.Run, Routed: v.routed, Waits: map[string]wait{}, Watched: v.depths.Witnesses, revision: last.revision + 1}
-	next.Senders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(last.Senders, v.depths.Senders))))
+	if w.stream.Continues(last.Run) {
+		next.Run = last.Run
+	}
+	next.Senders = v.depths.Senders
+	for _, source := range last.Senders {
+		if inDoubt && !slices.Contains(next.Senders, source) { // without a doubt, an operator has removed the mark
+			w.queues.MarkSender(source)
+			next.Senders = append(next.Senders, source)
+		}
+	}
 	if err := w.repair(ctx, next, last, witness, inDoubt, &v); err != nil {
 		return err
+	}
+	next.Home = last.Home
+	if w.isOriginal(last, v.home) || !next.owes() {
+		next.Home = v.home
 	}
 	if err := w.addWaits(ctx, next, last, own, v); err != nil {
 		return err
@@ -228,6 +264,9 @@ func (w *watcher) look(ctx context.Context) error {
 		return err
 	}
 	w.checkpoint.Store(next)
+	if next.Home == v.home {
+		w.known = v.home
+	}
 	w.facts, w.storedAt, w.heldAt, w.unheard = v.facts, began, v.routed.At, false
 	return nil
 }
@@ -273,7 +312,7 @@ func (w *watcher) addWitness(ctx context.Context, next, last *checkpoint, old ho
 		return err
 	}
 	now, err := w.queues.StreamState(ctx)
-	if err == nil && now.Run != next.Run {
+	if err == nil && now.Run != w.stream.Run {
 		return errRestarted
 	}
 	return err

@@ -56,7 +56,7 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 
 	m.loseStore()
 	meshtest.On(t, m.Pool, m.NC)
-	m.expect(exitOK, "(acme)", "", "topology restore")
+	m.expect(exitOK, "", "", "topology restore") // the admin server may have been faster
 	arrives("acme", "an event through the stream that restore made", write())
 
 	// Another endpoint is back first, so the router passes an event before it knows acme.
@@ -68,6 +68,6 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 	}
 	passed := write()
 	arrives("early", "its event", passed)
-	m.expect(exitOK, "(acme)", "", "topology restore")
+	m.expect(exitOK, "", "", "topology restore") // the admin server may have been faster
 	arrives("acme", "the event from before the restore", passed)
 }
