@@ -4,7 +4,6 @@ package admin_test
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -138,10 +137,18 @@ func TestPhysicalCloneRestoresNoEndpointByItself(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
+		exec := func(statements string) {
+			if _, err := env.Pool.Exec(t.Context(), statements); err != nil {
+				t.Fatal(err)
+			}
+		}
+		exec(`create table public.started as select pg_postmaster_start_time() as at;
+			alter function pg_catalog.pg_postmaster_start_time() rename to real_start_time;
+			create function pg_catalog.pg_postmaster_start_time() returns timestamptz language sql stable as 'table public.started'`)
 		env.Relay(outbox.RelayConfig{})
 		s, stop := watching(t, env)
 		id := disabledEndpoint(t, s, "order.created")
-		for i, step := range []struct {
+		for _, step := range []struct {
 			name                        string
 			newPostgres, newAdmin, back bool
 		}{
@@ -155,11 +162,7 @@ func TestPhysicalCloneRestoresNoEndpointByItself(t *testing.T) {
 			}
 			loseWebhooks(t, env)
 			if step.newPostgres {
-				_, err := env.Pool.Exec(t.Context(), fmt.Sprintf(`alter function pg_catalog.pg_postmaster_start_time() rename to start_%d;
-					create function pg_catalog.pg_postmaster_start_time() returns timestamptz language sql as $$ select start_%[1]d() + interval '1 s' $$`, i))
-				if err != nil {
-					t.Fatal(err)
-				}
+				exec(`update public.started set at = at + interval '1 s'`)
 			}
 			if step.newAdmin {
 				s, stop = watching(t, env)

@@ -9,12 +9,9 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
@@ -123,8 +120,7 @@ func (w *Writer) markSender(source string) {
 	}
 	w.mu.Unlock()
 	if !known {
-		mark := &nats.Msg{Subject: w.store.names.WitnessSubject(hookstream.SenderMark + source), Header: nats.Header{jetstream.ExpectedLastSubjSeqHeader: {"0"}}}
-		_ = w.store.m.Conn().PublishMsg(mark) // the event's own write reports an error
+		w.store.MarkSender(source)
 	}
 }
 

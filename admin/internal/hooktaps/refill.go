@@ -13,9 +13,13 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
+
+// refillBudget bounds how long refills delay the next checkpoint.
+const refillBudget = 2 * watchInterval
 
 // refillGaps goes on with this outbox's oldest gap of each queue that has room.
 func (w *watcher) refillGaps(ctx context.Context) error {
@@ -31,7 +35,11 @@ func (w *watcher) refillGaps(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for name, gaps := range all {
+	began := time.Now()
+	for name, gaps := range all { // in random order, so each gets its turn
+		if time.Since(began) > refillBudget {
+			break
+		}
 		i := slices.IndexFunc(gaps, func(g hookqueue.Gap) bool { return slices.Contains(own, g.Source) })
 		if i >= 0 && gaps[i].Holds { // the router extends it until the refill has caught up
 			gaps[i].Until = earlier(gaps[i].Until, later(gaps[i].Since, w.deps.Mesh.Now().UTC().Add(-clockskew.Servers)))
@@ -179,6 +187,10 @@ func (r *refill) send(ctx context.Context, row periodRow, needed bool) error {
 	}
 	if place > 0 && place >= last || place == 0 && !needed && last != enqueuedNow {
 		return nil
+	}
+	// An exhausted or discarded event is not sent again, so no successor need follow it.
+	if rec, _, err := r.o.Mesh.Record(ctx, r.queue, row.ID); err != nil || rec != nil && (rec.Exhausted || rec.Status == mesh.RecordSkipped) {
+		return err
 	}
 	suffix := wire.GapSuffix(r.gap.Refusals)
 	if place > 0 || last == enqueuedNow {
