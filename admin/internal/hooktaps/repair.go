@@ -40,7 +40,9 @@ func (w *watcher) repair(ctx context.Context, next, last *checkpoint, witness ho
 	}
 	for id, e := range lost {
 		noteKnown(e)
-		next.Waits[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
+		if inDoubt || last.isOwed(e) || v.routed.At.Sub(e.CreatedAt) > routingDelay { // or else it may be newer than v
+			next.Waits[endpoints.SubscriptionOf(id)] = wait{From: last.waitsFrom(e), Owed: true}
+		}
 	}
 	if len(since) == 0 {
 		return nil
