@@ -220,7 +220,6 @@ func TestCommandsOfOperatorsSurviveALostStore(t *testing.T) {
 func TestAnyAdminServerCopiesACommandThatOnlyNATSHas(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)
-	m.Relay(outbox.RelayConfig{})
 	id := m.oldRefund("old")
 	second := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	second.NC = m.NC
@@ -228,6 +227,7 @@ func TestAnyAdminServerCopiesACommandThatOnlyNATSHas(t *testing.T) {
 	meshtest.Await(t, "the second outbox to have a source id", func() bool { return must(outbox.DefaultSchema.Sources(t.Context(), second.Pool))(t).Source != "" })
 	operatedOn(t, second, func(cfg *admin.Config) { cfg.OutboxName = "billing" })
 	awaitCommandRow(t, second, id, false)
+	m.Relay(outbox.RelayConfig{}) // only now, or its admin server might have made the copy
 	meshtest.Await(t, "an erasure to name the other outbox", func() bool {
 		report, err := admin.Eraser{DB: m.Pool, Mesh: m.admin.Service.Mesh, DryRun: true}.Erase(t.Context(), "Order", "old")
 		return err == nil && len(report.OtherOutboxes) == 1
