@@ -63,7 +63,7 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 	m.loseStore()
 	meshtest.On(t, m.Pool, m.NC)
 	early := endpoints.Endpoint{Name: "early", Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: receiver.URL + "/early", Signing: new(false)}}
-	if early, err = s.Endpoints.Create(ctx, early, "ann"); err != nil {
+	if _, err := s.Endpoints.Create(ctx, early, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	passed := write()
