@@ -22,7 +22,7 @@ type parking struct {
 const briefly = 5 * time.Second
 
 func newParking(t *testing.T) *parking {
-	p := &parking{env: startWith(t, natsd.Config{}, mesh.Topology{MaxBytes: 512 << 20, MaxLedger: 512 << 20, MaxDeadBytes: 64 << 20})}
+	p := &parking{env: startWith(t, natsd.Config{}, mesh.Topology{MaxBytes: 512 << 20, MaxLedger: 512 << 20, MaxDeadBytes: 64 << 20, WebhookQueueBytes: 16 << 20})}
 	sub := mesh.Handle(mesh.RawRoute("orders", ordered), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch {
 		case d.AggregateID == "park":
