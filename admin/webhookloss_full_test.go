@@ -304,7 +304,8 @@ func TestNewAdminServerFindsALossOnAnotherNATSServer(t *testing.T) {
 
 	near, err := hookqueue.Of(meshtest.On(t, pool, connect(cluster.All[holder])).NewMesh()).StreamState(ctx)
 	far, err2 := l.queues.StreamState(ctx)
-	if l.check(errors.Join(err, err2)); !far.Continues(near.Run) {
+	l.check(errors.Join(err, err2))
+	if !far.Continues(near.Run) {
 		t.Errorf("the run %q looks like a restart of %q", far.Run, near.Run)
 	}
 }
