@@ -119,11 +119,13 @@ type view struct {
 }
 
 func (w *watcher) read(ctx context.Context) (v view, err error) {
-	if v.home, err = w.readHome(ctx, w.stream); err != nil {
-		return v, err
-	}
 	if v.all, err = w.deps.Endpoints.Current(ctx); err != nil {
 		return v, err
+	}
+	if len(v.all) > 0 { // an idle mesh without endpoints asks Postgres nothing
+		if v.home, err = w.readHome(ctx, w.stream); err != nil {
+			return v, err
+		}
 	}
 	v.list = slices.DeleteFunc(slices.Clone(v.all), func(e *endpoints.Endpoint) bool { return !e.Queued() })
 	var positions map[string]uint64
@@ -206,6 +208,11 @@ func (w *watcher) look(ctx context.Context) error {
 		return nil
 	}
 	w.busy = true // a delivery or an ack may be under way
+	if len(v.all) == 0 {
+		if v.home, err = w.readHome(ctx, w.stream); err != nil {
+			return err
+		}
+	}
 	if last != nil && time.Since(w.storedAt) < watchInterval*time.Duration(len(last.Waits)/waitsPerInterval) {
 		return nil
 	}
