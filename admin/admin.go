@@ -18,7 +18,7 @@ import (
 	"jetmesh/admin/internal/contracts"
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/hooktaps"
+	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/admin/internal/meshmap"
 	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/internal/oidclogin"
@@ -193,10 +193,10 @@ func (a *Admin) notReady() (missing []string) {
 // through outages of Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
 	a.start()
-	s, taps := a.Service, hooktaps.NewReconciler(a.deps, a.log)
+	s, hooks := a.Service, hookkeeper.New(a.deps, a.log)
 	parts := slices.Concat(a.loops, a.server.Loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
-		a.watchDeaths, taps.Run, taps.WatchQueues, a.reconcile,
+		a.watchDeaths, hooks.Run, hooks.WatchQueues, a.reconcile,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -163,7 +163,7 @@ func TestRunThatCannotBeCancelledIsNotSkipped(t *testing.T) {
 		tap := mesh.Handle(mesh.RawRoute("tapped", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return hang(ctx) })
 		o.Handle(mesh.Tap("audit", tap), mesh.HandleBatch(mesh.RawRoute("batched", mesh.AnyType), func(ctx context.Context, _ mesh.Batch[[]byte]) error { return hang(ctx) }))
 		ids := map[string]string{}
-		for consumer, refusal := range map[string]string{"batched": "a batch", "tapped": "audit is a tap", "unserved": "no process reports"} {
+		for consumer, refusal := range map[string]string{"batched": "a batch", "unserved": "no process reports"} {
 			ids[consumer] = o.writeFor(consumer, "1")[0]
 			time.Sleep(5 * time.Second)
 			if code, text := o.cancel(ids[consumer], "cancel-and-skip"); code != "conflict" || !strings.Contains(text, refusal) {
@@ -173,8 +173,10 @@ func TestRunThatCannotBeCancelledIsNotSkipped(t *testing.T) {
 				t.Errorf("%s: the event was skipped", consumer)
 			}
 		}
-		if code, text := o.cancel(ids["tapped"], "cancel"); code != "stopped" {
-			t.Errorf("the tap's run: %s %s", code, text)
+		copyID := tapCopy(o.writeFor("tapped", "1")[0], "audit-on-tapped")
+		time.Sleep(5 * time.Second)
+		if code, text := o.cancel(copyID, "cancel-and-skip"); code != "stopped" || look[client.EventDetail](o, "/events/"+copyID).Status != outbox.StatusSkipped {
+			t.Errorf("the tap's run: got %s %s, want it stopped and its copy skipped", code, text)
 		}
 	})
 }

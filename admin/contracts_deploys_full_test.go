@@ -91,13 +91,13 @@ func TestNewTapThatStartsFromATimeMayMissOldEvents(t *testing.T) {
 	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
 	tap := mesh.Tap("audit", handlerOf[inAmount]("loyalty", "order.placed"))
 	const lacks = `order.placed: audit reads "amount" (integer), which the payload lacks`
-	w.awaitCheck(reading(tap), "breaks", lacks+" [1 in ]")
+	w.awaitCheck(reading(tap), "breaks", lacks+" [1 in shop]")
 	tap.Start.Since = time.Now()
 	const doubt = lacks + ", and the file does not tell whether it starts before these events"
-	w.awaitCheck(reading(tap), "cannot_tell", doubt+" [1 in ]", doubt+" [1 in shop]")
+	w.awaitCheck(reading(tap), "cannot_tell", doubt+" [1 in shop]")
 }
 
-func TestDeadLettersOfATapAreTried(t *testing.T) {
+func TestExhaustedCopiesOfATapAreTried(t *testing.T) {
 	w := newContractWorld(t)
 	w.env.Relay(outbox.RelayConfig{})
 	w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"), mesh.Tap("audit", mesh.Handle(mesh.Route[inCents]{Consumer: "loyalty", Type: "order.placed"},
@@ -112,12 +112,8 @@ func TestDeadLettersOfATapAreTried(t *testing.T) {
 	renamed := reading(mesh.Tap("audit", handlerOf[inAmount]("loyalty", "order.placed")))
 	body, _ := json.Marshal(renamed)
 	check := decoded[client.ContractCheck](w.server, "POST", "/contracts/check", string(body))
-	if check.Verdict != client.ContractBreaks || len(check.Findings) != 1 || check.Findings[0].Outbox != "" || check.Waiting != 1 {
-		t.Errorf("got %+v, want a break for the dead letter", check)
-	}
-	check = as[client.ContractCheck](w.server, w.newToken("ci", "outbox:subscription:view", "outbox:event:view"), "POST", "/contracts/check", string(body), 200)
-	if check.Verdict != client.ContractCannotTell || !strings.Contains(check.Findings[0].Detail, "outbox:dead-letter:view") {
-		t.Errorf("got %+v, want a doubt that names the permission", check)
+	if check.Verdict != client.ContractBreaks || len(check.Findings) != 1 || check.Findings[0].Outbox != "shop" || check.Waiting != 1 {
+		t.Errorf("got %+v, want a break for the exhausted copy", check)
 	}
 }
 

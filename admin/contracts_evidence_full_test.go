@@ -204,7 +204,7 @@ func TestSmallChangesOfAReaderNeedEvidenceToo(t *testing.T) {
 	w.awaitCheck(writing(writerOf[inBoth]("order.placed")), "breaks", `order.placed: loyalty reads "Old" (integer), which would no longer be written`)
 }
 
-func TestPayloadsInNATSKeepTheHiddenFieldsOfTheirOutbox(t *testing.T) {
+func TestPayloadsOfATapKeepTheHiddenFieldsOfTheirOutbox(t *testing.T) {
 	w := newContractWorld(t)
 	depot := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), w.env.NC)
 	serve(t, depot, outboxNamed("depot"), func(cfg *admin.Config) { cfg.HiddenFields = []string{"amount"} })
@@ -216,7 +216,7 @@ func TestPayloadsInNATSKeepTheHiddenFieldsOfTheirOutbox(t *testing.T) {
 	e.Payload = []byte(`{"cents":1,"amount":"s3cret"}`)
 	depot.AwaitStatus(depot.Write(e)[0].Row.ID, outbox.StatusDispatched)
 	const hidden = `order.placed: audit reads "amount", a hidden field, whose values are not tried [1 in `
-	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inBoth]("loyalty", "order.placed"))), "cannot_tell", hidden+"]", hidden+"depot]")
+	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inBoth]("loyalty", "order.placed"))), "cannot_tell", hidden+"depot]")
 }
 
 func TestTypeThatMovesToAnotherServiceIsNoBreak(t *testing.T) {

@@ -130,7 +130,7 @@ func TestChangedReaderNeedsAWriterOrAPayload(t *testing.T) {
 	w.awaitCheck(renamed, "cannot_tell", lacks)
 }
 
-func TestPayloadsThatOnlyNATSOrAFlowHoldsAreTried(t *testing.T) {
+func TestPayloadsThatOnlyATapOrAFlowAwaitsAreTried(t *testing.T) {
 	w := newContractWorld(t)
 	w.env.Relay(outbox.RelayConfig{})
 	w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"))
@@ -141,7 +141,7 @@ func TestPayloadsThatOnlyNATSOrAFlowHoldsAreTried(t *testing.T) {
 	w.env.AwaitStatus(w.env.Write(e)[0].Row.ID, outbox.StatusDispatched)
 	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed"), writtenFor[inBoth]("bank", "refund")))
 	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inAmount]("loyalty", "order.placed"))), "breaks",
-		`order.placed: audit reads "amount" (integer), which the payload lacks [1 in ]`)
+		`order.placed: audit reads "amount" (integer), which the payload lacks [1 in shop]`)
 
 	orders := flow.New(outbox.New(w.env.Pool), flow.Definition[inCents]{Name: "order", Steps: []flow.Step[inCents]{
 		flow.Ask(flow.Request[inCents, flow.None]{Consumer: "bank", Type: "charge"}, func(o inCents) inCents { return o }).

@@ -39,8 +39,8 @@ var ErrSeveralTenants = erase.ErrSeveralTenants
 // An Erasure reports what [Eraser.Erase] found.
 type Erasure struct {
 	Places []ErasedPlace `json:"places"`
-	// Unfinished has the ids of events and commands that are scheduled, in flight or failed, including at taps and
-	// webhook endpoints.
+	// Unfinished has the ids of events and commands that are scheduled, in flight or failed, including those that taps
+	// and webhook endpoints wait for.
 	Unfinished []string `json:"unfinished"`
 	// WaitingFor names the consumers, webhook endpoints, flows and others that have not finished them, for an operator.
 	WaitingFor []string `json:"waitingFor,omitempty"`

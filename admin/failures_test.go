@@ -57,13 +57,13 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 		seen = map[string]client.FailureGroup{}
 		total := 0
 		for _, g := range list.Groups {
-			seen[g.Subscription+" "+g.EventType+" "+string(g.Status)] = g
+			seen[g.Consumer+" "+g.EventType+" "+string(g.Status)] = g
 			total += g.Total
 		}
 		return total == 12+12+12 && list.Freshness.Complete
 	})
-	owner, postponed, tap := seen[" order.made failed"], seen[" order.later failed"], seen["audit order.made failed"]
-	if len(list.Groups) != 5 || owner.Exhausted != 6 || tap.Exhausted != 6 || tap.Fingerprint != owner.Fingerprint || postponed.Postponed != 6 || postponed.Retryable != 6 || postponed.NextRetryAt.IsZero() {
+	owner, postponed, tap := seen["orders order.made failed"], seen["orders order.later failed"], seen["audit-on-orders order.made failed"]
+	if len(list.Groups) != 5 || owner.Exhausted != 6 || tap.Exhausted != 6 || tap.Handler != "audit" || postponed.Postponed != 6 || postponed.Retryable != 6 || postponed.NextRetryAt.IsZero() {
 		t.Errorf("got groups %+v; want 5 groups, with 6 exhausted at the owner and at the tap, and 6 postponed", list.Groups)
 	}
 	for _, g := range list.Groups {
@@ -74,7 +74,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 
 	for query, want := range map[string]int{
 		"status=failed&fingerprint=" + owner.Fingerprint:                                             owner.Total,
-		"status=failed&status=skipped&eventType=order.made&eventType=order.later&limit=200":          12,
+		"status=failed&status=skipped&eventType=order.made&eventType=order.later&limit=200":          24,
 		"exhausted=false&sort=failed":                                                                6,
 		"exhausted=true&errorCode=" + owner.ErrorCode + "&consumer=orders&consumer=bills":            6,
 		"failedFrom=2100-01-01T00:00:00Z":                                                            0,

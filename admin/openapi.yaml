@@ -25,6 +25,7 @@ paths:
         errorText, exhausted, failedFrom or sort=failed only events match that are failed or skipped now. A page is full, or the last; while `jetmesh
         migrate up` builds indexes, and where next to no event of very many of the consumers and types has the status, state or tenant, it may be short or empty, and nextCursor goes on.
         Scheduled events are listed only if state asks for them. They then come first, the earliest first.
+        The copies that a webhook router has handled are listed only if consumer or idempotencyKey is given.
       x-permission: outbox:event:view
       x-scoped: true
       parameters:
@@ -188,7 +189,7 @@ paths:
       tags: [events]
       summary: "What fails, or was skipped, for the same reason; first what waits for a person, then the largest"
       description: >-
-        Groups are exact: they count this outbox's events as they stand now, in its database. Of taps and of other outboxes, whose groups name a
+        Groups are exact: they count this outbox's events as they stand now, in its database. Of webhook endpoints and of other outboxes, whose groups name a
         subscription, they count failure records, and of a disabled webhook endpoint the events that wait for it. With errorText, groups count
         only the events that match.
       x-permission: outbox:event:view
@@ -588,7 +589,7 @@ paths:
       tags: [events]
       summary: "Skip it, and end its running handler's context"
       description: >-
-        As cancelRun, but the event is skipped first, unless it is skipped already. A refusal skips nothing. It is refused for taps too.
+        As cancelRun, but the event is skipped first, unless it is skipped already. A refusal skips nothing.
       x-permission: outbox:event:skip
       x-scoped: true
       parameters:
@@ -1498,7 +1499,7 @@ paths:
     post:
       operationId: discardDeadLetter
       tags: [dead]
-      summary: "Remove the copy; an owner's event stays failed, and a tap's counts as skipped"
+      summary: "Remove the copy; a subscriber's event stays failed, and a webhook endpoint's counts as skipped"
       x-permission: outbox:dead-letter:discard
       x-scoped: true
       parameters:
@@ -3111,12 +3112,11 @@ components:
         attempt: {type: integer}
         pastTimeout: {type: boolean, description: 'the attempt has failed, but the handler ignores its context and still runs'}
         canCancel: {type: boolean, description: 'false for batches and webhooks'}
-        tap: {type: boolean, description: the subscription is a tap}
     CancelAction:
       type: object
       additionalProperties: false
       properties:
-        subscription: {type: string, maxLength: 128, description: 'whose run; default: the owner''s, or else the only one'}
+        subscription: {type: string, maxLength: 128, description: 'whose run; default: the only one'}
         reason: {type: string, maxLength: 1024}
     CancelledRun:
       type: object
@@ -3184,7 +3184,7 @@ components:
           description: >-
             Published events that wait too, once for each subscriber, but have no copy yet: no relay runs, or the subscriber has 5,000 unsettled copies.
             They are not in waiting, since GET events and bulk actions cannot reach them. GET published-events shows them as not copied.
-        listed: {type: boolean, description: 'false for taps and webhook queues, whose events have no rows: no list has what these counts count'}
+        listed: {type: boolean, description: 'false for webhook queues, whose events have no rows: no list has what these counts count'}
         atLeast: {type: array, description: 'the names of the counts that may be higher, because counting stopped or an outbox did not answer', items: {type: string}}
         incomplete: {type: boolean, description: 'NATS or Postgres has not answered in time: the counts may be old, and 0 means unknown'}
         asked: {type: array, description: 'of GET event-counts with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
@@ -3199,7 +3199,7 @@ components:
         processes: {type: array, description: 'the oldest first; none if it is stopped. A killed process stays for 80 s', items: {$ref: '#/components/schemas/ServiceProcess'}}
         running: {type: array, description: 'up to 20, the longest first', items: {$ref: '#/components/schemas/RunningHandler'}}
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
-        tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false, description: 'the queues of webhook endpoints. Taps count in states'}
         health: {$ref: '#/components/schemas/ServiceHealth'}
         withheld: {type: string, description: 'the permission that the token has for none of its subscribers; processes is then empty'}
     ServiceSubscription:
@@ -3207,7 +3207,7 @@ components:
       required: [name, kind, health]
       properties:
         name: {type: string}
-        kind: {type: string, description: owner or tap}
+        kind: {type: string, description: owner or queue}
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         health: {$ref: '#/components/schemas/SubscriptionHealth'}
         backlogFall: {type: number, format: double, x-go-type-skip-optional-pointer: false, description: 'by how many events its backlog in this outbox falls in a minute; absent if there is none, or it is too new'}
@@ -3334,7 +3334,7 @@ components:
         replaces: {type: string, description: id of the event that it is an edited copy of}
         held: {type: boolean, description: 'pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure'}
         heldBy: {type: string, description: 'id of that event; absent if it has just been settled'}
-        unowned: {type: boolean, description: 'sent to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
+        unowned: {type: boolean, description: 'only taps or webhook endpoints listen to its consumer: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
         outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
         state: {$ref: '#/components/schemas/EventState'}
@@ -3353,9 +3353,10 @@ components:
             contentType: {type: string}
             headers: {type: object, additionalProperties: {type: string}}
             attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
-            records: {type: array, description: 'what failed, by subscription: the owner and the taps', items: {$ref: '#/components/schemas/FailureRecord'}}
+            records: {type: array, description: 'what failed, by subscription: the owner and the webhook endpoints', items: {$ref: '#/components/schemas/FailureRecord'}}
             deadLetters: {type: array, items: {type: integer, format: int64}}
             publishedId: {type: string, description: id of the published event that this event is a copy of}
+            originalId: {type: string, description: 'of the copy for a tap: the id of the event that its handler sees'}
             markedBy: {type: string, description: 'the operator who marked it as handled or failed, if that is its status now'}
             incomplete: {type: array, description: 'the parts that NATS could not supply; the rest comes from Postgres', items: {type: string}}
     EventPage:
@@ -3595,7 +3596,7 @@ components:
       required: [fingerprint, consumer, eventType, aggregateType, status, errorCode, error, total, retryable, exhausted, postponed, firstSeenAt, lastSeenAt]
       properties:
         fingerprint: {type: string, description: 'of consumer, types and error; with the status it is the filter that lists the events of a group without a subscription'}
-        subscription: {type: string, description: 'a tap, or the owner of another outbox''s events; without it, these are events of this outbox'}
+        subscription: {type: string, description: 'the queue of a webhook endpoint, or the owner of another outbox''s events; without it, these are events of this outbox'}
         handler: {type: string, description: 'the subscription that handles the events, also of this outbox; absent if their consumer has no owner'}
         consumer: {type: string, description: 'of held events, all that the endpoint takes, with commas'}
         eventType: {type: string}
@@ -4157,7 +4158,7 @@ components:
       required: [name, kind, consumers, exists, lag, ackPending, parked, paused]
       properties:
         name: {type: string}
-        kind: {type: string, enum: [owner, tap]}
+        kind: {type: string, enum: [owner, queue], description: 'a tap is the owner of its copies; a queue is that of a webhook endpoint'}
         consumers: {type: array, items: {type: string}}
         exists: {type: boolean, description: its durable is there}
         lag: {type: integer, description: 'events not yet delivered to it, including those that wait for their turn'}
@@ -4174,7 +4175,6 @@ components:
         blockedAggregates: {type: array, description: 'the details of blockedKeys; not in a list', items: {$ref: '#/components/schemas/BlockedAggregate'}}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
         hung: {type: array, description: not in a list, items: {$ref: '#/components/schemas/HungHandlers'}}
-        passedOver: {type: array, description: not in a list, items: {$ref: '#/components/schemas/PassedOverType'}}
         title: {type: string, description: 'what its handlers do, as its processes say'}
         processes: {type: integer, description: 'that run it'}
         eventTypes: {type: array, description: 'that its processes handle; * is all', items: {type: string}}
@@ -4212,7 +4212,7 @@ components:
           type: string
           description: >-
             The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), altered (its filter), divided (between databases), restored (its database has lost effects), paused, no-process,
-            process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a tap), no-relay (in the whole mesh), blocked, retrying,
+            process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a webhook endpoint), no-relay (in the whole mesh), blocked, retrying,
             behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy.
             A subscriber may also be no-owner or catching-up. More states may be added.
         level: {type: string, description: 'ok; notice: it may end by itself, or is intended; attention: it needs a person'}
@@ -4644,7 +4644,7 @@ components:
         problems: {type: array, description: 'what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none', items: {$ref: '#/components/schemas/Cause'}}
         problemTotals: {type: array, description: 'as causeTotals, of all problems', items: {$ref: '#/components/schemas/CauseTotal'}}
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
-        tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false, description: 'the queues of webhook endpoints. Taps count in states'}
         health: {$ref: '#/components/schemas/HealthCounts', x-go-type-skip-optional-pointer: false}
         unused: {type: array, description: 'features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications', items: {type: string}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
@@ -4716,14 +4716,6 @@ components:
         handlers: {type: integer}
         eventId: {type: string, description: of the oldest}
         since: {type: string, format: date-time}
-    PassedOverType:
-      type: object
-      description: Events that a tap acked because it had no handler for their type
-      required: [consumer, eventType, needsRefill]
-      properties:
-        consumer: {type: string}
-        eventType: {type: string, description: '* stands for further types'}
-        needsRefill: {type: boolean, description: 'the tap has a handler now; jetmesh doctor prints the refill command'}
     Cause:
       type: object
       required: [kind, code, text, needsPerson]
@@ -5345,7 +5337,7 @@ components:
           description: >-
             request: whatever wrote the trace's events that have no cause. missing: a cause that was not found, because it is purged,
             belongs to another trace, or is in an outbox that was not asked
-        name: {type: string, description: 'the trace id of a request, the type of an event or command, the consumer or tap of a handler'}
+        name: {type: string, description: 'the trace id of a request, the type of an event or command, the consumer or webhook endpoint of a handler'}
         traceId: {type: string}
         recordId: {type: string, description: 'the id of the event or command. A subscriber has that of its copy, if the copy exists'}
         outbox: {type: string, description: 'with outbox=*: the outbox that has the event'}
@@ -5353,7 +5345,7 @@ components:
         aggregateId: {type: string}
         published: {type: boolean, description: 'a published event, whose handlers are its subscribers'}
         ofCommand: {type: boolean, description: a command or its handler}
-        tap: {type: boolean, description: 'a tap. It is listed only if it failed or wrote an event'}
+        tap: {type: boolean, description: 'the step has no row: it is a webhook endpoint that has failed, or a tap of an old release that wrote an event'}
         matches: {type: boolean, description: 'the record has the id or key that was asked for'}
         own: {type: boolean, description: 'the step belongs to the id that was asked for, or follows from such a step'}
         narrowed: {type: boolean, description: 'of a request: it has other steps too, which are left out. Its state and tookMs are those of the own steps'}

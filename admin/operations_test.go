@@ -373,6 +373,7 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 		return err == nil && len(list) == 3
 	})
 	tapped := env.Write(about("orders", "down"))[0].Row.ID
+	copyID := tapCopy(tapped, "audit-on-orders")
 	env.AwaitStatus(tapped, outbox.StatusDispatched)
 	owner.mended.Store(false)
 	owned := env.Write(about("bills", "down"))[0].Row.ID
@@ -391,7 +392,7 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 	meshtest.Await(t, "both dead letters", func() bool { return len(letters()) == 2 })
 	seqs := letters()
 	meshtest.Await(t, "the dead letter in the event's detail", func() bool {
-		detail, _ := d.event(tapped)
+		detail, _ := d.event(copyID)
 		return len(detail.DeadLetters) == 1 && detail.DeadLetters[0] == seqs["audit"] && len(detail.Records) == 1 && detail.Records[0].Subscription == "audit" && detail.Records[0].Exhausted
 	})
 	owner.mended.Store(true)
@@ -420,10 +421,7 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 		}
 	}
 	env.AwaitStatus(owned, outbox.StatusDispatched)
-	meshtest.Await(t, "the tap to have handled it", func() bool {
-		detail, _ := d.event(tapped)
-		return len(detail.Records) == 1 && detail.Records[0].Status == mesh.RecordDispatched
-	})
+	env.AwaitStatus(copyID, outbox.StatusDispatched)
 	if owner.count(owned) != 2 || tap.count(tapped) != 2 || owner.count(tapped) != 1 {
 		t.Errorf("runs: owner %d and %d, tap %d; want 2, 1 and 2", owner.count(owned), owner.count(tapped), tap.count(tapped))
 	}
@@ -460,7 +458,7 @@ func TestEnqueueKeepsBytesAndKnowsWhatExists(t *testing.T) {
 	}
 }
 
-// What fails at a tap is no failure of the event; what was skipped without an owner is in no record, and counts.
+// A tap's failure counts for its own consumer. An event that was skipped without an owner is in no record, and counts.
 func TestSummaryCountsWhatFailedAtOwnersOrWasSkipped(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -473,11 +471,7 @@ func TestSummaryCountsWhatFailedAtOwnersOrWasSkipped(t *testing.T) {
 		return err == nil && len(list) == 3
 	})
 	env.AwaitStatus(env.Write(about("bills", "down"))[0].Row.ID, outbox.StatusFailed)
-	tapped := env.Write(about("orders", "down"))[0].Row.ID
-	meshtest.Await(t, "the tap's failure", func() bool {
-		detail, _ := d.event(tapped)
-		return len(detail.Records) == 1 && detail.Status == "dispatched"
-	})
+	env.Write(about("orders", "down"))
 	id := env.Write(about("nobody", "O-1"))[0].Row.ID
 	if status, _, body := d.ask("POST", base+"/events/"+id+"/skip", `{}`); status != 200 {
 		t.Fatalf("skip: got %d %s; want status 200", status, body)
@@ -488,11 +482,12 @@ func TestSummaryCountsWhatFailedAtOwnersOrWasSkipped(t *testing.T) {
 			return false
 		}
 		s := decode[client.EventSummary](t, body)
-		if len(s.Groups) != 2 || !s.Freshness.Complete {
+		if len(s.Groups) != 3 || !s.Freshness.Complete {
 			return false
 		}
-		a, b := s.Groups[0], s.Groups[1]
-		return a.Consumer == "bills" && a.Status == "failed" && a.Total == 1 && a.Exhausted == 1 && b.Consumer == "nobody" && b.Status == "skipped" && b.Total == 1 && b.Retryable == 0
+		copies, a, b := s.Groups[0], s.Groups[1], s.Groups[2]
+		return copies.Consumer == "audit-on-orders" && copies.Exhausted == 1 &&
+			a.Consumer == "bills" && a.Status == "failed" && a.Total == 1 && a.Exhausted == 1 && b.Consumer == "nobody" && b.Status == "skipped" && b.Total == 1 && b.Retryable == 0
 	})
 }
 

@@ -39,7 +39,7 @@ func TestRunsThatTimeOutAreNoProgress(t *testing.T) {
 			return ctx.Err()
 		})
 		sub.Timeout = 30 * time.Second
-		sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+		sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 		o.Handle(sub)
 		time.Sleep(5 * time.Second)
 		o.write("mail", 15)

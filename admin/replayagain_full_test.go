@@ -21,7 +21,9 @@ func exhaustThreeMails(env *meshtest.Env) (ids []string) {
 	for range 3 {
 		ids = append(ids, env.Write(meshtest.Event("mail"))[0].Row.ID)
 	}
-	env.AwaitCount(outbox.StatusFailed, 3)
+	for _, id := range ids {
+		env.AwaitStatus(id, outbox.StatusFailed)
+	}
 	return ids
 }
 
@@ -51,6 +53,7 @@ func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 		})
 		return groups
 	}
+	env.AwaitCount(outbox.StatusFailed, 3+3)
 	awaitGroups(time.Time{})
 	meshtest.Await(t, "the first dead letters", func() bool { return len(allLetters(s, "")) == 6 })
 
@@ -64,7 +67,7 @@ func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 	meshtest.Await(t, "both letters of each event at its owner", func() bool {
 		return len(allLetters(s, "")) == 9 && !slices.ContainsFunc(ids, func(id string) bool {
 			letters, _ := s.admin.Service.Failures.DeadLettersOf(t.Context(), id)
-			return len(letters) != 3
+			return len(letters) != 2
 		})
 	})
 	for _, g := range awaitGroups(replayedAt) {
@@ -79,7 +82,7 @@ func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 			t.Errorf("%s lists %+v, want the %d letters of the second failures", query, got, want)
 		}
 	}
-	for filter, want := range map[string]int{`"consumer":"mail"`: 9, `"latest":true`: 6, `"latest":true,"subscription":"mail","errorText":"mailbox"`: 3} {
+	for filter, want := range map[string]int{`"consumer":"mail"`: 6, `"consumer":"audit-on-mail"`: 3, `"latest":true`: 6, `"latest":true,"subscription":"mail","errorText":"mailbox"`: 3} {
 		if p := decoded[client.BatchPreview](s, "POST", "/dead-letters/replay-batch", `{"dryRun":true,"filter":{`+filter+`}}`); p.Total != want {
 			t.Errorf("the preview of %s has %d dead letters, want %d", filter, p.Total, want)
 		}

@@ -166,9 +166,12 @@ func TestHangingHandlersShowAsRunning(t *testing.T) {
 		return e.State == client.EventRunning && e.Running.PastTimeout
 	})
 	s.awaitStates("tapped", client.EventCounts{}, "")
+	meshtest.Await(t, "the tap's copy to run", func() bool {
+		return len(get[client.EventPage](s, "/events?consumer=stats-on-tapped&state=running").Items) == 1
+	})
 	shop := get[client.ServiceList](s, "/services").Items[0]
-	if shop.Name != "shop" || len(shop.Processes) != 1 || len(shop.Running) < 5 || shop.States.Running != 4 || !reflect.DeepEqual(shop.TapStates, &client.EventCounts{Running: 1}) {
-		t.Errorf("got %+v with %+v and %+v; want one process that runs 4 events and one of a tap", shop, shop.States, shop.TapStates)
+	if shop.Name != "shop" || len(shop.Processes) != 1 || len(shop.Running) < 5 || shop.States.Running != 5 || !reflect.DeepEqual(shop.TapStates, &client.EventCounts{}) {
+		t.Errorf("got %+v with %+v and %+v; want one process that runs 5 events, and no webhook queue", shop, shop.States, shop.TapStates)
 	}
 	close(release)
 	meshtest.Await(t, "the runs to end", func() bool { return len(get[client.ServiceList](s, "/services").Items[0].Running) == 0 })

@@ -109,8 +109,7 @@ func TestSkipOfFailuresLeavesAnyNumberOfOrderedPostponements(t *testing.T) {
 	})
 }
 
-// The rows of a tap's events, like those of another outbox, tell this admin server nothing.
-func TestRecordSaysThatAFailedEventIsNowPostponed(t *testing.T) {
+func TestFailedCopyOfATapMayBePostponedLater(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		o.Handle(mesh.Tap("audit", shipping(time.Minute)))

@@ -34,6 +34,7 @@ type twoTeams struct {
 	servers       []*server
 	mail, billing team
 	tapLetters    []string // of mail's events
+	tapCopies     []string // of mail's failed events, by outbox
 }
 
 func newTwoTeams(t *testing.T) *twoTeams {
@@ -72,6 +73,9 @@ func newTwoTeams(t *testing.T) *twoTeams {
 	}
 	fill(&w.mail, "mail", ourMark)
 	fill(&w.billing, "billing", theirMark)
+	for _, id := range w.mail.failed {
+		w.tapCopies = append(w.tapCopies, tapCopy(id, "audit-on-mail"))
+	}
 	meshtest.Await(t, "the dead letters", func() bool {
 		w.mail.letters, w.billing.letters, w.tapLetters = nil, nil, nil
 		into := map[string]*[]string{"mail": &w.mail.letters, "billing": &w.billing.letters, "audit": &w.tapLetters}
@@ -86,7 +90,7 @@ func newTwoTeams(t *testing.T) *twoTeams {
 		meshtest.Await(t, "all failures and runs to be reported", func() bool {
 			o := decoded[client.Overview](s, "GET", "/overview", "")
 			failing := slices.DeleteFunc(o.Causes, func(c client.Cause) bool { return !strings.HasSuffix(c.EventType, ".fails") })
-			return len(failing) == 6 && o.States != nil && o.States.Running == 2
+			return len(failing) == 6 && o.States != nil && o.States.Running == 3
 		})
 	}
 	return w
@@ -104,19 +108,19 @@ func (w *twoTeams) requestsFor(op specOperation) (paths, bodies []string) {
 	case strings.Contains(op.path, "/jobs/{id}"):
 		values = them.jobs
 	case strings.Contains(op.path, "{id}"):
-		values = slices.Concat(them.failed, them.skipped, them.scheduled, them.running)
+		values = slices.Concat(them.failed, them.skipped, them.scheduled, them.running, w.tapCopies)
 	}
 	if op.method == "GET" && strings.Contains(op.path, "/events/{id}") { // the tap has failed on the team's own event
 		values = append(values, w.mail.failed...)
 	}
 	queries := map[string][]string{
-		"listEvents":          {"", "state=scheduled", "state=running", "sort=failed", "errorText=refused", "payloadText=mark", "consumer=billing", "consumer=mail&consumer=billing"},
+		"listEvents":          {"", "state=scheduled", "state=running", "sort=failed", "errorText=refused", "payloadText=mark", "consumer=billing", "consumer=mail&consumer=billing", "consumer=audit-on-mail"},
 		"exportEvents":        {"format=csv&payloads=true", "format=csv&state=scheduled"},
 		"exportFailureGroups": {"format=csv"}, "exportDeadLetters": {"format=csv"},
 		"listFailureGroups":   {"", "errorText=refused", "consumer=billing"},
 		"listScheduledEvents": {"", "id=" + them.scheduled[0], "consumer=billing"},
 		"listDeadLetters":     {"", "latest=true", "errorText=refused", "subscription=audit", "consumer=billing"},
-		"getFailureOrigin":    {"sampleId=" + them.failed[0], "subscription=audit&sampleId=" + w.mail.failed[0]},
+		"getFailureOrigin":    {"sampleId=" + them.failed[0], "subscription=audit&sampleId=" + w.tapCopies[0]},
 		"waitForEvent":        {"seconds=1"},
 	}[op.id]
 	if op.id == "listSkips" {
@@ -133,7 +137,7 @@ func (w *twoTeams) requestsFor(op specOperation) (paths, bodies []string) {
 		}
 	}
 	later := time.Now().Add(time.Minute).UTC().Format(time.RFC3339)
-	ids := `{"ids":["` + strings.Join(slices.Concat(them.failed, them.skipped, them.running), `","`) + `"]`
+	ids := `{"ids":["` + strings.Join(slices.Concat(them.failed, them.skipped, them.running, w.tapCopies), `","`) + `"]`
 	seqs := `{"seqs":[` + strings.Join(slices.Concat(them.letters, w.tapLetters), ",") + `]`
 	switch {
 	case !op.hasBody:
@@ -157,7 +161,7 @@ func (w *twoTeams) requestsFor(op specOperation) (paths, bodies []string) {
 // othersState describes all that the team must not change.
 func (w *twoTeams) othersState() (state []string) {
 	for i, s := range w.servers {
-		for _, id := range []string{w.billing.failed[i], w.billing.skipped[i]} {
+		for _, id := range []string{w.billing.failed[i], w.billing.skipped[i], w.tapCopies[i]} {
 			row, _ := s.env.Row(id)
 			state = append(state, fmt.Sprint(row.Status, row.Generation, row.RetryCount))
 		}
@@ -181,7 +185,7 @@ func TestNoOperationShowsOrChangesAnotherTeamsRecords(t *testing.T) {
 	t.Parallel()
 	w := newTwoTeams(t)
 	before, auth := w.othersState(), []string{"Authorization: Bearer " + w.mail.token}
-	theirIDs := slices.Concat(w.billing.failed, w.billing.skipped, w.billing.scheduled, w.billing.running, w.billing.jobs)
+	theirIDs := slices.Concat(w.billing.failed, w.billing.skipped, w.billing.scheduled, w.billing.running, w.billing.jobs, w.tapCopies)
 	document := decode[struct {
 		Paths map[string]map[string]struct {
 			Scoped bool `json:"x-scoped"`

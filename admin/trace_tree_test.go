@@ -101,7 +101,7 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 	want := []string{
 		"request exhausted",
 		".order.placed",
-		"..audit",
+		"..audit-on-billing handled",
 		"...order.noted",
 		"....nobody pending",
 		"..billing handled",

@@ -16,7 +16,6 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -128,7 +127,7 @@ func TestWebhookEndpoints(t *testing.T) {
 	if off.Enabled || off.EnabledReason != "their wish" || off.EnabledChangedBy != "root" {
 		t.Errorf("disabled: got %+v; want Enabled false, EnabledReason \"their wish\", EnabledChangedBy \"root\"", off)
 	}
-	tap := endpoints.SubscriptionOf(e.Id)
+	queue := endpoints.SubscriptionOf(e.Id)
 	kept := env.Write(order)[0].Row.ID
 	env.AwaitStatus(kept, outbox.StatusDispatched)
 	trim(t, m, "orders")
@@ -154,16 +153,16 @@ func TestWebhookEndpoints(t *testing.T) {
 		}
 	}
 
-	failed, err := json.Marshal(mesh.Record{EventID: id, Subscription: tap, Consumer: "orders", Status: mesh.RecordFailed, Exhausted: true, ErrorCode: "webhook_status"})
+	failed, err := json.Marshal(mesh.Record{EventID: id, Subscription: queue, Consumer: "orders", Status: mesh.RecordFailed, Exhausted: true, ErrorCode: "webhook_status"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.JetStream().Publish(t.Context(), "$KV.mesh-failures."+tap+"."+id, failed); err != nil {
+	if _, err := m.JetStream().Publish(t.Context(), "$KV.mesh-failures."+queue+"."+id, failed); err != nil {
 		t.Fatal(err)
 	}
 	hasGroup := func() bool {
 		groups := decode[client.FailureGroupList](t, ask("GET", base+"/failure-groups", "").body).Groups
-		return slices.ContainsFunc(groups, func(g client.FailureGroup) bool { return g.Subscription == tap })
+		return slices.ContainsFunc(groups, func(g client.FailureGroup) bool { return g.Subscription == queue })
 	}
 	meshtest.Await(t, "what failed there to be a group", hasGroup)
 	if r := ask("DELETE", path, ""); r.status != 200 {
@@ -174,12 +173,12 @@ func TestWebhookEndpoints(t *testing.T) {
 		return err == nil && len(queues) == 0
 	})
 	// What a process notes of an endpoint that is no more goes, too.
-	if _, err := s.admin.Service.EndpointStates.Disable(t.Context(), tap, endpoints.StateKey, webhook.ChangedBySelf, "it answered 410 Gone"); err != nil {
+	if _, err := s.admin.Service.EndpointStates.Disable(t.Context(), queue, endpoints.StateKey, webhook.ChangedBySelf, "it answered 410 Gone"); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "its state to be removed", func() bool {
 		list, err := s.admin.Service.EndpointStates.All(t.Context())
-		return err == nil && !slices.ContainsFunc(list, func(k webhook.Known) bool { return k.Subscription == tap })
+		return err == nil && !slices.ContainsFunc(list, func(k webhook.Known) bool { return k.Subscription == queue })
 	})
 	if hasGroup() {
 		t.Error("what failed there is still a group")
@@ -217,44 +216,10 @@ func TestWebhookEndpoints(t *testing.T) {
 	}
 }
 
-// An endpoint keeps what comes from the moment it is made, also if no process runs it yet, and the stream is trimmed meanwhile.
-func TestEndpointThatNeverRanKeepsItsEvents(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	reach := webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
-	s := serve(t, env, func(cfg *admin.Config) { cfg.Webhooks = reach })
-	env.Relay(outbox.RelayConfig{})
-	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	c, m := newCustomer(t), s.admin.Service.Mesh
-	made := s.ask("POST", base+"/webhook-endpoints", `{"name":"acme","url":"`+c.URL+`","secret":"`+hookSecret+`","consumers":["orders"]}`)
-	if made.status != 201 {
-		t.Fatalf("got %v; want status 201", made)
-	}
-	e := decode[client.WebhookEndpoint](t, made.body)
-	if r := s.ask("POST", base+"/webhook-endpoints/"+e.Id+"/disable", ""); r.status != 200 {
-		t.Fatalf("got %v; want status 200", r)
-	}
-	kept := env.Write(about("orders", "O-1"))[0].Row.ID
-	env.AwaitStatus(kept, outbox.StatusDispatched)
-	trim(t, m, "orders")
-	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: reach})
-	if err != nil {
-		t.Fatal(err)
-	}
-	env.Run("runner of endpoints", runner.Run)
-	if r := s.ask("POST", base+"/webhook-endpoints/"+e.Id+"/enable", ""); r.status != 200 {
-		t.Fatalf("got %v; want status 200", r)
-	}
-	meshtest.Await(t, "the customer to have what was kept", func() bool { return c.count(kept) >= 1 })
-}
-
-// trim removes a consumer's events from the stream, as a relay does.
+// trim removes a consumer's events from the stream, as a relay does once their owner has acked them.
 func trim(t *testing.T, m *mesh.Mesh, consumer string) {
 	t.Helper()
 	events, err := m.Events(t.Context())
-	if err == nil {
-		err = meshaccess.Engine(m).Registry.NoteTrim(t.Context(), events.CachedInfo().State.LastSeq+1, consumer)
-	}
 	if err == nil {
 		err = events.Purge(t.Context(), jetstream.WithPurgeSubject(m.Names.ConsumerFilter(consumer)))
 	}

@@ -1,21 +1,20 @@
 package admin
 
 import (
-	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
-	"jetmesh/admin/client"
-	"jetmesh/admin/internal/bucket"
-	"jetmesh/admin/internal/hooktaps"
-	"jetmesh/admin/internal/snapshot"
+	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
 )
 
-func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
+func TestEachOutboxConvertsItsSharedGaps(t *testing.T) {
 	t.Parallel()
 	shop, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
 	billing := shop.besideIt()
@@ -25,36 +24,40 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h := firstFails{got: map[string]int{}}
-	handle := func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.got[d.ID]++
-		return nil
+	m := shop.NewMesh()
+	var list []endpoints.Endpoint
+	for _, consumer := range []string{"orders", "invoices"} {
+		settings := webhook.Endpoint{URL: "https://example.com/hook", Secrets: []webhook.Secret{{Value: "a secret of the tests"}}}
+		e, err := endpoints.NewRegistry(m).Create(ctx, endpoints.Endpoint{Name: consumer, Consumers: []string{consumer}, Settings: settings}, "ann")
+		must(err)
+		list = append(list, e)
 	}
-	m, _ := shop.Handle(mesh.Tap("router", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle)))
-	var ids []string
-	var taps []*hooktaps.Reconciler
+	orders, invoices := endpoints.SubscriptionOf(list[0].ID), endpoints.SubscriptionOf(list[1].ID)
+	since, until := list[0].CreatedAt.Add(-time.Hour), list[1].CreatedAt.Add(time.Second)
+	var sources []string
 	for _, o := range []*jobsOutbox{shop, billing} {
-		o.Relay(outbox.RelayConfig{})
-		id := o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
-		meshtest.Await(t, "the tap to get the event", func() bool { return h.times(id) == 1 })
+		relay, _ := o.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the relay to give the outbox its id", func() bool { return relay.Stats().Active })
 		own, err := o.Outbox.Read(ctx)
 		must(err)
-		o.Bucket = bucket.New(m)
-		snapshot.NewCache(o.Deps, nil, o.Log).Register(ctx, &snapshot.Snapshot{Relay: client.Relay{Source: own.Source}, OwnID: own})
-		o.Env.Run("peers", o.Peers.Run)
-		meshtest.Await(t, "the directory of outboxes", func() bool {
-			_, err := o.Peers.List(ctx)
-			return err == nil
-		})
-		ids = append(ids, id)
-		taps = append(taps, hooktaps.NewReconciler(o.Deps, o.Log))
+		sources = append(sources, own.Source)
+		for name, consumer := range map[string]string{endpoints.RouterOf("orders"): "orders", invoices: "invoices", "hook_removed": "orders"} {
+			data, err := json.Marshal(hookqueue.SharedGap{Subscription: name, Gap: hookqueue.Gap{Consumer: consumer, Source: own.Source, Since: since, Until: until}})
+			must(err)
+			_, err = mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Put(ctx, hookqueue.SharedGapKey+own.Source+"."+name, data, 0, 0)
+			must(err)
+		}
 	}
-	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
 
-	must(taps[0].Refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
-	must(taps[1].Reconcile(ctx))
-	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
+	for i, o := range []*jobsOutbox{shop, billing} {
+		must(hookkeeper.New(o.Deps, o.Log).Reconcile(ctx))
+		gaps, err := hookqueue.Of(m).Gaps(ctx)
+		must(err)
+		for name, from := range map[string]time.Time{orders: list[0].CreatedAt, invoices: since} {
+			if got := gaps[name]; len(gaps) != 2 || len(got) != i+1 || got[i].Source != sources[i] || !got[i].Since.Equal(from) || !got[i].Until.Equal(until) {
+				t.Fatalf("after outbox %d: got the gaps %+v, want one of %s from %s", i, gaps, name, from)
+			}
+		}
+	}
 	must(shop.Bucket.All(ctx, hookqueue.SharedGapKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
 }

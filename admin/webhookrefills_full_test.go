@@ -109,11 +109,21 @@ func TestRefillEndsOnTheNewestEvent(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
 	c, m := newCustomer(t), s.admin.Service.Mesh
-	as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints/"+e.Id+"/disable", "", 200)
 	s.stop() // so that a newer event overtakes the refill
-	ids := writeOrders(env, 3)
-	trim(t, m, "orders")
 	runEndpoints(t, env)
+	queues := hookqueue.Of(m)
+	gap := hookqueue.Gap{Consumer: "orders", Since: time.Now()}
+	ids := writeOrders(env, 3)
+	meshtest.Await(t, "the events to be queued", func() bool { waiting, _ := queues.Waiting(t.Context(), "*"); return waiting[e.Subscription] == 3 })
+	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	gap.Source, gap.Until = state.Source, time.Now()
+	err = errors.Join(err, queues.Remove(t.Context(), e.Subscription), queues.AddGap(t.Context(), e.Subscription, gap))
+	_, err2 := s.admin.Service.EndpointStates.Enable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
 	newest := writeAfterTheGap(t, env)
 	c.await(t, 1, newest)
 
@@ -126,6 +136,92 @@ func TestRefillEndsOnTheNewestEvent(t *testing.T) {
 	})
 }
 
+// The relay sends an event again long after its outcome was lost, when the queues' stream has forgotten its id.
+func TestEndpointEndsOnTheNewestEventAfterTheRouterRepeatsOne(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+	c, m := newCustomer(t), s.admin.Service.Mesh
+	as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	runEndpoints(t, env)
+	stream, err := m.JetStream().Stream(t.Context(), "MESH_HOOKS")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := stream.CachedInfo().Config
+	cfg.Duplicates = 100 * time.Millisecond
+	if _, err := m.JetStream().UpdateStream(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	ids := writeOrders(env, 2)
+	other := meshtest.Event("orders") // of another aggregate
+	ids = append(ids, env.Write(other)[0].Row.ID)
+	c.await(t, 1, ids...)
+	env.AwaitCount(outbox.StatusDispatched, 6)
+
+	meshtest.Await(t, "a repeat whose id the stream has forgotten", func() bool {
+		if slices.Contains(c.received()[3:], ids[0]) {
+			return true
+		}
+		_, err := env.Pool.Exec(t.Context(), `update mesh.outbox set status = 'dispatching', tracked_status = 'redeliver', attempt = 0, settled_at = null
+			where seq = (select min(seq) from mesh.outbox where consumer <> 'orders') and settled_at < now() - interval '1 s'`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return false
+	})
+	meshtest.Await(t, "the endpoint to end on the newest event", func() bool {
+		got := c.received()
+		return got[len(got)-1] == ids[1]
+	})
+	awaitNoBacklog(t, m)
+	if got := c.received(); slices.Contains(got[3:], ids[2]) {
+		t.Errorf("another aggregate's event came again: %v", got)
+	}
+}
+
+// No router runs, so the events after the gap have not reached the queue.
+func TestRefillPassesNoEventThatAwaitsTheRouter(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+	c, queues := newCustomer(t), hookqueue.Of(s.admin.Service.Mesh)
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	s.stop()
+	awaitCopies := func(want int) {
+		meshtest.Await(t, "the router's copies to be sent", func() bool {
+			var n int
+			err := env.Pool.QueryRow(t.Context(), `select count(*) from mesh.outbox where consumer <> 'orders' and status = 'dispatching'`).Scan(&n)
+			return err == nil && n == want
+		})
+	}
+	gap := hookqueue.Gap{Consumer: "orders", Since: time.Now()}
+	ids := writeOrders(env, 1)
+	awaitCopies(1)
+	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	gap.Source, gap.Until = state.Source, time.Now()
+	if err := errors.Join(err, queues.AddGap(t.Context(), e.Subscription, gap)); err != nil {
+		t.Fatal(err)
+	}
+	ids = append(ids, writeAfterTheGap(t, env))
+	ids = append(ids, writeOrders(env, 2)...)
+	awaitCopies(4)
+
+	s = serve(t, env)
+	meshtest.Await(t, "the gap to close", func() bool {
+		s.admin.LookAtEndpoints(t.Context())
+		gaps, err := queues.Gaps(t.Context())
+		return err == nil && len(gaps) == 0
+	})
+	if queued, err := queues.EventIDs(t.Context(), e.Subscription); err != nil || !slices.Equal(queued, ids) {
+		t.Errorf("the queue has %v, want %v; error %v", queued, ids, err)
+	}
+}
+
 func TestFullQueueKeepsItsOrderWhileEventsGoOn(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -134,6 +230,8 @@ func TestFullQueueKeepsItsOrderWhileEventsGoOn(t *testing.T) {
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
 	c, m, states := newCustomer(t), s.admin.Service.Mesh, s.admin.Service.EndpointStates
 	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
+	well := newCustomer(t)
+	as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", well.endpoint(""), 201)
 	s.stop() // so that a newer event could overtake the refill
 	_, err := states.Disable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
 	runQueues(t, env, m, 20)
@@ -146,12 +244,15 @@ func TestFullQueueKeepsItsOrderWhileEventsGoOn(t *testing.T) {
 	}
 	c.await(t, 1, ids[:20]...)
 	ids = append(ids, writeAfterTheGap(t, env))
+	well.await(t, 1, ids[len(ids)-1])
 
 	serve(t, env)
-	pace := time.Tick(500 * time.Millisecond)
+	pace := time.Tick(20 * time.Millisecond)
 	meshtest.Await(t, "the gap to close under new events", func() bool {
 		<-pace
-		ids = append(ids, writeOrders(env, 1)...)
+		order := meshtest.Event("orders")
+		order.AggregateID = "1"
+		ids = append(ids, env.Write(order)[0].Row.ID)
 		return !hasGap()
 	})
 	ids = append(ids, writeAfterTheGap(t, env))
@@ -176,6 +277,14 @@ func writeOrders(env *meshtest.Env, n int) (ids []string) {
 	return ids
 }
 
+// publishOrders is like writeOrders, and returns the ids of the events' copies for endpoints.
+func publishOrders(t *testing.T, env *meshtest.Env, n int) (ids []string) {
+	for range n {
+		ids = append(ids, env.AwaitStatus(publishOrder(t, env), outbox.StatusDispatched).ID)
+	}
+	return ids
+}
+
 func (c *customer) received() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -195,7 +304,7 @@ func TestEventsAtARouterWithoutProcessAlert(t *testing.T) {
 		})
 	})
 	meshtest.Await(t, "the metrics of JetmeshSubscriptionNotServed", func() bool {
-		got, labels := promtest.Gather(t, relay.Collector()), `{kind="tap",schema="mesh",subscription="`+endpoints.RouterOf("orders")+`"}`
+		got, labels := promtest.Gather(t, relay.Collector()), `{kind="owner",schema="mesh",subscription="`+endpoints.RouterOf("orders")+`"}`
 		return got["jetmesh_durable_pending_messages"+labels] == 1 && got["jetmesh_durable_idle_seconds"+labels] > 2
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -60,9 +61,22 @@ func (s hookedShop) settle() {
 		if !slices.ContainsFunc(subs, func(sub mesh.SubscriptionState) bool { return endpoints.IsRouter(&sub) }) {
 			return true
 		}
+		if slices.ContainsFunc(subs, func(sub mesh.SubscriptionState) bool {
+			return endpoints.IsRouter(&sub) && !s.hasRouted(sub.Consumers[0])
+		}) {
+			return false
+		}
 		depths, err := hookqueue.Of(s.m).Depths(s.t.Context(), "*")
 		return err == nil && len(depths.Waiting) == 0
 	})
+}
+
+// hasRouted reports whether a router's consumer has all its copies, and the router has handled them.
+func (s hookedShop) hasRouted(consumer string) (routed bool) {
+	const query = `select ($1 = 'webhook-topics' or exists (select from mesh.tap where consumer = $1))
+		and not exists (select from mesh.outbox o where o.consumer = $1 and o.status in ('pending', 'dispatching') or ` + taps.Uncopied + `)`
+	err := s.env.Pool.QueryRow(s.t.Context(), outbox.DefaultSchema.SQL(query), consumer).Scan(&routed)
+	return err == nil && routed
 }
 
 // missed returns the level of the endpoint's report of missed events, or "".

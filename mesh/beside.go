@@ -32,6 +32,6 @@ func (private) Owns(m *Mesh, consumer, eventType string) bool {
 	defer m.mu.Unlock()
 	return slices.ContainsFunc(m.subs, func(s Subscription) bool {
 		_, handles := s.routes[consume.Route{Consumer: consumer, EventType: eventType}]
-		return handles && !s.tap
+		return handles && s.tap == ""
 	})
 }

@@ -72,49 +72,41 @@ func TestFloorIsCheckpointedWhileRunningAndAtTheEnd(t *testing.T) {
 // A failing event keeps the floor below it.
 func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{mesh.KindOwner, mesh.KindTap} {
-		e := start(t)
-		h, fn := script()
-		failing, fails := script(mesh.RetryAfter(time.Hour, errBoom), nil)
-		sub, name := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), "own_orders"
-		other := mesh.Handle(mesh.RawRoute("orders", "failing"), fails)
-		if kind == mesh.KindTap {
-			sub = mesh.Tap("orders", sub)
-			other = mesh.Tap("orders", other)
-			name = "tap_orders"
-			sub.Start.New = true // counts once
+	e := start(t)
+	h, fn := script()
+	failing, fails := script(mesh.RetryAfter(time.Hour, errBoom), nil)
+	sub, name := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), "own_orders"
+	other := mesh.Handle(mesh.RawRoute("orders", "failing"), fails)
+	p := e.handleOn(e.mesh(often), sub, other)
+	await(t, "the durable", func() bool { return e.durable("orders") != nil })
+	done := e.publishMany(2, "orders")
+	parked := e.event("orders")
+	parked.Type = "failing"
+	e.publish(parked)
+	above := e.event("orders")
+	e.publish(above)
+	receive(t, "the failing event", failing.calls)
+	await(t, "the others", func() bool { return h.count() == 3 })
+	e.awaitRecord("orders", parked.ID, 1)
+	e.awaitCheckpoint(name, 2) // the one at the end is given up when the server is slow
+	p.stop()
+	if f := e.checkpoint(name); f.Seq != 2 {
+		t.Errorf("checkpoint %d, want 2, below the event that failed", f.Seq)
+	}
+	e.deleteDurable(name)
+	last := e.event("orders")
+	e.publish(last)
+	e.handle(sub, other)
+	await(t, "the last event", func() bool { return len(h.of(last.ID)) == 1 })
+	await(t, "the event above the checkpoint once more", func() bool { return len(h.of(above.ID)) == 2 })
+	for _, ev := range done {
+		if n := len(h.of(ev.ID)); n != 1 {
+			t.Errorf("%d calls for an event below the checkpoint, want 1", n)
 		}
-		p := e.handleOn(e.mesh(often), sub, other)
-		await(t, "the durable", func() bool { return e.durable("orders") != nil || e.tap("orders") != nil })
-		done := e.publishMany(2, "orders")
-		parked := e.event("orders")
-		parked.Type = "failing"
-		e.publish(parked)
-		above := e.event("orders")
-		e.publish(above)
-		receive(t, "the failing event", failing.calls)
-		await(t, "the others", func() bool { return h.count() == 3 })
-		e.awaitRecord("orders", parked.ID, 1)
-		e.awaitCheckpoint(name, 2) // the one at the end is given up when the server is slow
-		p.stop()
-		if f := e.checkpoint(name); f.Seq != 2 {
-			t.Errorf("%s: checkpoint %d, want 2, below the event that failed", kind, f.Seq)
-		}
-		e.deleteDurable(name)
-		last := e.event("orders")
-		e.publish(last)
-		e.handle(sub, other)
-		await(t, "the last event", func() bool { return len(h.of(last.ID)) == 1 })
-		await(t, "the event above the checkpoint once more", func() bool { return len(h.of(above.ID)) == 2 })
-		for _, ev := range done {
-			if n := len(h.of(ev.ID)); n != 1 {
-				t.Errorf("%s: %d calls for an event below the checkpoint, want 1", kind, n)
-			}
-		}
-		// Its record keeps the retry waiting.
-		if n := failing.count(); n != 1 {
-			t.Errorf("%s: %d calls for the event that waits an hour", kind, n)
-		}
+	}
+	// Its record keeps the retry waiting.
+	if n := failing.count(); n != 1 {
+		t.Errorf("%d calls for the event that waits an hour", n)
 	}
 }
 
@@ -123,13 +115,9 @@ func TestDurableInAnotherStreamBeginsAtItsStart(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	h, fn := script()
-	tap, taps := script()
-	late := with(listen("hooks", "orders", taps), func(s *mesh.Subscription) { s.Start.New = true })
-	p := e.handle(orders(fn), late)
-	await(t, "the tap", func() bool { return e.tap("hooks") != nil })
+	p := e.handle(orders(fn))
 	e.publishMany(3, "orders")
 	e.awaitSettled("orders", 3)
-	e.awaitTap("hooks", 3)
 	p.stop()
 	if err := e.js.DeleteStream(t.Context(), e.EventsStream()); err != nil {
 		t.Fatal(err)
@@ -139,8 +127,8 @@ func TestDurableInAnotherStreamBeginsAtItsStart(t *testing.T) {
 	}
 	ev := e.event("orders")
 	e.publish(ev)
-	e.handle(orders(fn), late)
-	await(t, "the event", func() bool { return len(h.of(ev.ID)) == 1 && len(tap.of(ev.ID)) == 1 })
+	e.handle(orders(fn))
+	await(t, "the event", func() bool { return len(h.of(ev.ID)) == 1 })
 }
 
 // A server that crashes may set a durable back, all the way even, and a stream that lost its end

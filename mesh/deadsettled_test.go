@@ -47,10 +47,10 @@ func TestSweepFollowsRenamesAndMovesAndIsCheapAtRest(t *testing.T) {
 	e := start(t)
 	m, ev := e.mesh(mesh.Config{}), e.event("orders")
 	ev.Source = e.source
-	// The consumer moved from shop to billing. The taps log and trail were renamed to audit, and a new tap is called trail.
+	// The consumer moved from shop to billing. The subscriptions log and trail were renamed to audit, and a new one is called trail.
 	for durable, checkpoint := range map[string]string{
 		e.OwnerDurable("shop"): `{"subscription":"shop"}`, e.OwnerDurable("billing"): `{"subscription":"billing"}`,
-		e.TapDurable("audit"): `{"subscription":"audit","renames":[{"from":"log"},{"from":"trail"}]}`,
+		e.OwnerDurable("audit"): `{"subscription":"audit","renames":[{"from":"log"},{"from":"trail"}]}`,
 	} {
 		e.publishRaw("$KV."+e.FloorsBucket()+"."+durable, nil, []byte(checkpoint))
 	}
@@ -74,8 +74,8 @@ func TestSweepFollowsRenamesAndMovesAndIsCheapAtRest(t *testing.T) {
 	for _, c := range []struct{ subscription, eventType, status, gone string }{
 		{"trail", ev.Type, mesh.RecordFailed, ""},
 		{"billing", "an illegal type", mesh.RecordSkipped, ""},
-		{"audit", ev.Type, mesh.RecordDispatched, "log"},
 		{"billing", ev.Type, mesh.RecordDispatched, "shop"},
+		{"audit", ev.Type, mesh.RecordDispatched, "log"},
 	} {
 		e.putRecord(mesh.Record{EventID: ev.ID, Subscription: c.subscription, Source: e.source, Consumer: "orders", EventType: c.eventType, Status: c.status, Generation: 1})
 		sweep()

@@ -34,7 +34,7 @@
 //
 //   - A [Route] selects a handler's events. Besides [Topic.Subscriber], [Topic.For] and [RawRoute] make one.
 //   - [HandleBatch] declares a handler that takes many events at once.
-//   - [Tap] makes a subscription a listener beside the owner.
+//   - [Tap] makes a subscriber that gets copies of another subscriber's events.
 //   - [RetryAfter] sets the time of the next retry. [OnExhausted] calls a function when an event finally fails.
 //   - Without package service, [Connect], [New], [Mesh.Handle] and [Mesh.Run] run the subscriptions.
 //
@@ -93,12 +93,9 @@
 // is not paused ([Mesh.PauseSubscription]). Neither wait is an attempt. A process that has heard nothing from NATS for
 // 1.5 s starts no handler.
 //
-// # Taps and checkpoints
+// # Owners and checkpoints
 //
-// A subscription owns its consumers: its handler's result is the event's status. A tap ([Tap])
-// listens beside the owner, with progress, records, dead letters and retries of its own, and does not report to the
-// outbox. Trimming the stream does not wait for taps; the events that a tap missed are counted ([Gap]) and can be
-// sent to it again from the outbox. So can the events that it skipped because it had never handled their type.
+// A subscription owns its consumers: its handler's result is the event's status. A [Tap] owns the consumers of its copies.
 //
 // Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]). A lost durable
 // is recreated at its checkpoint, and the events acked since then run again. A consumer has one owner: a second one is

@@ -38,23 +38,18 @@ func ExampleHandle() {
 func ExampleTap() {
 	m, stop := exampletest.Mesh()
 	defer stop()
-	ctx, done := context.WithCancel(context.Background())
-	defer done()
 
+	// The relay gives the tap a copy of each event that is written for the subscriber mail.
 	tap := mesh.Tap("analytics", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		fmt.Println("analytics saw", d.Type)
-		done()
 		return nil
 	}))
-	if err := m.Place(ctx, tap); err != nil { // the tap must exist before the event
+	if err := m.Place(context.Background(), tap); err != nil { // a service calls Handle and Run instead
 		log.Fatal(err)
 	}
-	m.Handle(tap)
-	relayOrder(m, `{}`)
-	if err := m.Run(ctx); err != nil {
-		log.Fatal(err)
-	}
-	// Output: analytics saw order.placed
+	s, err := m.Subscription(context.Background(), "analytics")
+	fmt.Println(s.Consumers, err)
+	// Output: [analytics-on-mail] <nil>
 }
 
 // A permanent error exhausts the event at the first attempt. NATS keeps a copy of the event as a dead letter.

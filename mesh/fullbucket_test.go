@@ -75,19 +75,17 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	for i := range tries - 1 {
 		results[i] = errBoom
 	}
-	tapped, tap := script(results...)
 	mailed, mail := script(results...)
 	one := func(s *mesh.Subscription) { s.Concurrency = 1 }
 	letters := with(mesh.Handle(mesh.RawRoute("mail", ordered), mail), func(s *mesh.Subscription) {
 		s.Ordered = true
 		s.Backoff = orders(nil).Backoff
 	})
-	e.handleOn(m, with(orders(nothing), one), with(mesh.Tap("watch", orders(tap)), one), with(letters, one))
-	bad, first := e.eventOf("bad"), e.event("mail")
-	e.publish(bad)
+	e.handleOn(m, with(letters, one))
+	first := e.event("mail")
 	e.publish(first)
 	await(t, "events to be held back for want of room", func() bool {
-		return len(tapped.of(bad.ID)) == tries-1 && len(mailed.of(first.ID)) == tries-1 && e.tap("watch").Delivered.Consumer >= tries+1
+		return len(mailed.of(first.ID)) == tries-1 && log.count("no room for new failure records") > 0
 	})
 	if n := log.count("no room for new failure records"); n != 1 {
 		t.Errorf("%d lines say that there is no room", n)
@@ -96,12 +94,9 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	if err := records.Purge(t.Context(), jetstream.WithPurgeSubject(e.recordSubject("gone", "*"))); err != nil {
 		t.Fatal(err)
 	}
-	e.awaitTap("watch", 1)
-	e.awaitSettled("mail", 2)
-	for name, calls := range map[string][]mesh.Delivery[[]byte]{"tap": tapped.of(bad.ID), "ordered": mailed.of(first.ID)} {
-		if len(calls) != tries {
-			t.Errorf("%s: %d calls", name, len(calls))
-		}
+	e.awaitSettled("mail", 1)
+	if n := len(mailed.of(first.ID)); n != tries {
+		t.Errorf("%d calls, want %d", n, tries)
 	}
 }
 

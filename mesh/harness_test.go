@@ -289,20 +289,6 @@ func (e *env) consumer(name string) (info *jetstream.ConsumerInfo) {
 	return info
 }
 
-// tap is the state of a tap's durable; nil if there is none.
-func (e *env) tap(name string) *jetstream.ConsumerInfo {
-	return e.consumer(e.TapDurable(name))
-}
-
-// awaitTap waits until a tap has answered everything up to a message for good.
-func (e *env) awaitTap(name string, seq uint64) {
-	e.t.Helper()
-	await(e.t, fmt.Sprintf("tap %s to settle message %d", name, seq), func() bool {
-		c := e.tap(name)
-		return c != nil && c.AckFloor.Stream >= seq && c.NumAckPending == 0
-	})
-}
-
 // awaitSettled waits until a subscription has answered everything up to a message for good.
 func (e *env) awaitSettled(subscription string, seq uint64) {
 	e.t.Helper()

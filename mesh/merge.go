@@ -34,14 +34,17 @@ func merge(subs []Subscription, inherited Config) ([]*consume.Subscription, erro
 		if len(s.routes) == 0 {
 			errs = append(errs, check.Errorf("subscription", "%.80q has no handler: make it with mesh.Handle or outbox.Handle", s.Name))
 		}
+		s, sources := s.routed()
 		into := byName[s.Name]
 		if into == nil {
-			into = &merged{Subscription: consume.Subscription{Name: s.Name, Tap: s.tap, Routes: map[consume.Route]consume.Handler{}}}
+			into = &merged{Subscription: consume.Subscription{Name: s.Name, Sources: sources, Routes: map[consume.Route]consume.Handler{}}}
 			byName[s.Name] = into
 		}
-		if into.Tap != s.tap {
+		if (into.Sources == nil) != (sources == nil) {
 			errs = append(errs, check.Errorf("name", "%s is used for an owner and a tap: give the tap another one", s.Name))
+			continue
 		}
+		maps.Copy(into.Sources, sources)
 		errs = append(errs, into.add(s))
 	}
 	var list []*consume.Subscription
@@ -50,9 +53,6 @@ func merge(subs []Subscription, inherited Config) ([]*consume.Subscription, erro
 		list = append(list, &s.Subscription)
 		s.inherit(inherited)
 		errs = append(errs, s.complete())
-		if s.Tap {
-			continue
-		}
 		for _, c := range s.Consumers() {
 			if other, taken := owner[c]; taken {
 				errs = append(errs, check.Errorf("consumer", "%s is owned by two subscriptions, %s and %s", c, other, name))
@@ -81,15 +81,13 @@ func (s *merged) inherit(cfg Config) {
 	switch {
 	case s.hasUserHandlers:
 		s.Timeout = cmp.Or(s.Timeout, defaults.Timeout)
-		if !s.Tap {
-			s.FairBy = cmp.Or(s.FairBy, cfg.Defaults.Tenant)
-		}
+		s.FairBy = cmp.Or(s.FairBy, cfg.Defaults.Tenant)
 	case len(s.Databases) > 0: // a flow runner, which gives a callback a third of its Timeout
 		s.Timeout = cmp.Or(s.Timeout, 3*defaults.Timeout)
 	default:
 		return
 	}
-	if s.MaxRetries == 0 && !s.Tap {
+	if s.MaxRetries == 0 {
 		s.RetryFor = cmp.Or(s.RetryFor, cfg.RetryFor, defaults.RetryFor)
 	}
 }
@@ -147,7 +145,7 @@ func (s *merged) add(other Subscription) error {
 func (s *merged) addTopics(other Subscription) error {
 	var errs []error
 	for r, from := range other.topics {
-		if other.tap {
+		if other.tap != "" {
 			errs = append(errs, check.Errorf("tap", "%s cannot subscribe to %s: remove Tap and give the subscriber a name of its own, "+
 				"or tap a subscriber's copies with Topic.For", s.Name, r.EventType))
 		}
@@ -187,9 +185,6 @@ func (s *merged) complete() error {
 	s.Concurrency = cmp.Or(s.Concurrency, 16)
 	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute) // of jetmesh's own handlers, which limit each of their calls
 	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
-	if passesOver(s.Tap, s.AwaitHandler) {
-		s.PassOver()
-	}
 	s.AwaitHandler = defaults.Wait(s.AwaitHandler, defaults.AwaitHandler)
 	s.RetryFor = defaults.Wait(s.RetryFor, 0)
 	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
@@ -202,10 +197,8 @@ func (s *merged) complete() error {
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	require(s.AwaitHandler >= 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "mesh.Off or positive, at most 1000h", s.AwaitHandler)
 	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap (default 10m) between the base and 1000h", s.Backoff)
-	require(s.Tap || s.Start == Start{}, "start", "unset, since only a tap has a Start", s.Start)
-	require(!s.HoldOnFailure || !s.Tap, "holdOnFailure", "false, since a tap has no rows in which events could wait", true)
+	require(s.Sources != nil || s.Start == Start{}, "start", "unset, since only a tap has a Start", s.Start)
 	require(!s.HoldOnFailure || s.Ordered, "ordered", "true if HoldOnFailure is set", false)
-	require(s.FairBy == "" || !s.Tap, "fairBy", "empty, since a tap has no rows in which events could wait", s.FairBy)
 	require(s.FairBy == "" || isHeaderName(s.FairBy), "fairBy", "the name of a header that events can have, such as tenant", fmt.Sprintf("%.80q", s.FairBy))
 	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
@@ -215,7 +208,3 @@ func isHeaderName(name string) bool {
 	e := Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("{}"), Headers: map[string]string{name: "v"}}
 	return e.Validate() == nil
 }
-
-// passesOver reports whether a subscription skips the event types that it has never handled. awaitHandler is the
-// setting before its default is filled in.
-func passesOver(tap bool, awaitHandler time.Duration) bool { return tap && awaitHandler == 0 }

@@ -26,7 +26,7 @@ func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]time.Duration{"plain": time.Hour, "own": time.Minute}
+	want := map[string]time.Duration{"plain": time.Hour, "own": time.Minute, "tap": time.Hour}
 	for _, s := range subs {
 		if s.RetryFor != want[s.Name] {
 			t.Errorf("%s retries for %s, want %s", s.Name, s.RetryFor, want[s.Name])

@@ -25,10 +25,10 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/defaults"
-	"jetmesh/internal/engine/hookupgrade"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/startup"
+	"jetmesh/internal/engine/tapupgrade"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/advice"
@@ -73,7 +73,7 @@ type Config struct {
 	// Middleware runs around every handler of the application, the first outermost.
 	Middleware []Middleware
 	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
-	// MaxAttempts, except taps; default 23 h.
+	// MaxAttempts; default 23 h.
 	RetryFor time.Duration
 	// Defaults apply to the mesh and its command executors.
 	Defaults Defaults
@@ -168,7 +168,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
 		DrainTimeout: cfg.DrainTimeout, CheckpointInterval: cfg.CheckpointInterval, MetricEventTypes: cfg.MetricEventTypes,
 	})
-	m.topology.Conversion = hookupgrade.New(b, m.ledger, m.registry, m.pool)
+	m.topology.Conversion = tapupgrade.New(b, m.ledger, m.registry)
 	return m, nil
 }
 

@@ -33,11 +33,6 @@ func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
 	return m.registry.Owners(ctx)
 }
 
-// Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
-func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
-	return m.registry.Gaps(ctx, subscription)
-}
-
 // PauseSubscription stops a subscription's deliveries until a future time, in all its processes and across restarts.
 // Messages wait in the stream; once an owner lags by more than the relay's limit, its events wait in the outbox.
 // Running handlers finish. After at most two seconds no handler starts, even for an event already fetched. An ordered
@@ -96,7 +91,7 @@ func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOpti
 // checkpoint. An earlier owner of its consumers that returns resumes there too.
 //
 // New events for an owner's consumers wait in the outbox until they have an owner again, and their failures remain in
-// the outbox rows.
+// the outbox rows. A [Tap] gets no further copies, and the relays skip those that it has not handled.
 //
 // After a failure, call it again to resume.
 func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {

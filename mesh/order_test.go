@@ -4,6 +4,7 @@ package mesh_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -471,6 +472,40 @@ func BenchmarkOrdered(b *testing.B) {
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "events/s")
 		})
 	}
+}
+
+// The standby takes over without binding again, so it learns of the new stream only while a head waits for its retry.
+func TestStandbyFromBeforeALostStreamKeepsTheOrder(t *testing.T) {
+	bubble(t, func(t *testing.T, e *env) {
+		r := newRuns()
+		head, follower := e.eventOf("o"), e.eventOf("o")
+		sub := inOrder(r.around(func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			if d.ID == head.ID && d.Attempt <= 5 {
+				return errBoom
+			}
+			return nil
+		}))
+		sub.AckWait = ackWait
+		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: time.Second}
+		sub.MaxAttempts = 1000
+		active := e.handle(sub)
+		e.awaitFinal(e.publishMany(1, "orders")[0].ID)
+		standby := e.mesh(mesh.Config{})
+		e.handleOn(standby, sub)
+		if err := errors.Join(standby.WaitStarted(t.Context()), e.js.DeleteStream(t.Context(), e.EventsStream()),
+			e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small), e.mesh(mesh.Config{}).Place(t.Context(), sub)); err != nil {
+			t.Fatal(err)
+		}
+		active.stop()
+		e.publish(head)
+		e.publish(follower)
+		e.awaitRecord("orders", head.ID, 1)
+		e.deleteDurable(e.OwnerDurable("orders"))
+		await(t, "the follower", func() bool { return slices.Contains(r.of("o"), follower.ID) })
+		if got := r.of("o"); got[0] != head.ID {
+			t.Errorf("handled %v, want the head first", got)
+		}
+	})
 }
 
 // The stream is lost and made again while a head waits for its retry: what waits behind it here may not go on, and what

@@ -51,8 +51,6 @@ func (private) Reusable(subs []Subscription) (reusable []Subscription, end func(
 	}
 }
 
-func (private) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
-
 func (private) Shapes(s Subscription) ([]shape.Reader, []shape.Writer) { return s.shapes() }
 
 func (private) InDatabase(s Subscription, db sibling.Database) Subscription {

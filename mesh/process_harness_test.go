@@ -35,7 +35,6 @@ type settings struct {
 	Drain       time.Duration // default 30s
 	Together    int           // so many handlers run, if they can, when one of them kills the process; default 1
 	Tame        bool          // "kill" succeeds
-	Tap         string        // the subscription is a tap of this name
 	Ordered     bool
 	AckWait     time.Duration // default ackWait
 	Point       string        // where the process kills itself,
@@ -128,9 +127,6 @@ func serviceMain(text string) error {
 	sub.Concurrency = max(s.Concurrency, 1)
 	sub.MaxAttempts = s.MaxAttempts
 	sub.Ordered = s.Ordered
-	if s.Tap != "" {
-		sub = mesh.Tap(s.Tap, sub)
-	}
 	m.Handle(sub)
 	return m.Run(ctx)
 }

@@ -16,7 +16,7 @@ type readModel struct {
 
 // attach gives the read model to the subscription that owns its consumer, whatever that is called.
 func (m *readModel) attach(subs []*consume.Subscription) error {
-	i := slices.IndexFunc(subs, func(s *consume.Subscription) bool { return !s.Tap && slices.Contains(s.Consumers(), m.consumer) })
+	i := slices.IndexFunc(subs, func(s *consume.Subscription) bool { return slices.Contains(s.Consumers(), m.consumer) })
 	if i < 0 {
 		return check.Errorf("consumer", "%.80s of OnReset has no handler: give its subscribers to the same mesh", m.consumer)
 	}

@@ -35,18 +35,18 @@ func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) 
 	}
 	for i := range readers {
 		readers[i].Subscription = s.Name
-		readers[i].Tap = s.tap
+		readers[i].Tap = s.tap != ""
 	}
 	return readers, writers
 }
 
 func (s Subscription) startOf(route consume.Route) string {
 	from, subscribes := s.topics[route]
-	if s.tap {
+	if s.tap != "" {
 		from = consume.From{Now: s.Start.New, Time: s.Start.Since}
 	}
 	switch {
-	case !subscribes && !s.tap:
+	case !subscribes && s.tap == "":
 		return shape.FromWritten
 	case from.Now:
 		return shape.FromNow

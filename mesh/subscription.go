@@ -24,8 +24,7 @@ type Subscription struct {
 	// Operators are alerted when the attempts run out, and the further retries are at most Backoff.Cap apart. It does not
 	// apply to a [Permanent] error, a crash loop, or an event with its own MaxAttempts.
 	//
-	// The default is 23 h, or [Config].RetryFor. It is [Off] if MaxAttempts is set. It is also off for a [Tap], because the
-	// stream keeps its events only for the relay's StreamRetention.
+	// The default is 23 h, or [Config].RetryFor. It is [Off] if MaxAttempts is set.
 	RetryFor time.Duration
 	// MaxAttempts is how often a handler may fail before its event is exhausted; default 10, at most 1000. An event's
 	// own MaxAttempts overrides it.
@@ -51,7 +50,7 @@ type Subscription struct {
 	AckWait time.Duration
 	// Backoff between attempts.
 	Backoff Backoff
-	// Start is where a tap begins; an owner begins with the oldest event.
+	// Start is where a new [Tap] begins. Other subscribers have none.
 	Start Start
 	// Ordered handles each aggregate's events one at a time, in stream order. A failed event blocks the later ones; see
 	// the package documentation. Default false. If the durable is ordered, every process keeps the order, whatever this
@@ -59,7 +58,7 @@ type Subscription struct {
 	// [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
 	// HoldOnFailure makes an exhausted event hold its aggregate: the later events wait in the outbox until it is replayed
-	// with success or skipped. Default false: they go ahead. It requires Ordered, and a tap cannot have it. As with
+	// with success or skipped. Default false: they go ahead. It requires Ordered. As with
 	// Ordered, every process follows the durable, and an existing durable must be changed first, with
 	// [Mesh.SetSubscription] or jetmesh subs set --hold-on-failure.
 	HoldOnFailure bool
@@ -70,18 +69,17 @@ type Subscription struct {
 	AnyDatabase bool
 	// FairBy names a header, such as "tenant". While events wait, the header's values are served in turn, so that one
 	// tenant's flood or hanging calls do not delay the others. Events without the header count as one tenant. Default "":
-	// the oldest event goes first. A tap cannot have it. A deploy may change it, and relays follow within a minute.
+	// the oldest event goes first. A deploy may change it, and relays follow within a minute.
 	// [Defaults].Tenant sets it for all subscribers.
 	FairBy string
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for
-	// its type, as during a deploy; then it fails. Default 10 min; with [Off] it fails at once. A tap that leaves it unset
-	// skips the types that it has never handled, see [Tap].
+	// its type, as during a deploy; then it fails. Default 10 min; with [Off] it fails at once.
 	AwaitHandler time.Duration
 	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in
 	// it.
 	Payloads Payloads
 
-	tap    bool
+	tap    string          // the name given to [Tap], which its consumers keep if Name changes
 	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
 	codec  *Codec          // with which the handler decodes its payload; nil for JSON
 	routes map[consume.Route]Handler
@@ -114,27 +112,5 @@ func (s Subscription) Invalid(err error) Subscription {
 // resources that handlers share, such as connections. A subscription is used by one Run.
 func (s Subscription) AtEnd(fn func()) Subscription {
 	s.atEnd = append(slices.Clip(s.atEnd), fn)
-	return s
-}
-
-// Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache.
-// It has its own progress, failure records, dead letters and MaxAttempts, and its outcome is not the event's status. A
-// consumer has any number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
-//
-//	m.Handle(mesh.Tap("analytics", mesh.Handle(OrderPlaced.For("orders"), count)))
-//
-// A tap immediately skips the event types that it has never had a handler for, and records when. Once it gets a handler
-// for such a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap
-// handles, or has handled, is not skipped: its events wait for a handler and then fail, as do all unhandled events if
-// [Subscription.AwaitHandler] is set.
-//
-// If a consumer has only taps, its events count as handled once they are sent. An owner that starts later still gets
-// those whose rows exist.
-//
-// Trimming does not wait for taps: messages are removed once the owner has settled them, see [Gap]. An event's own
-// MaxAttempts applies only to the owner.
-func Tap(name string, s Subscription) Subscription {
-	s.Name = name
-	s.tap = true
 	return s
 }

@@ -22,102 +22,94 @@ func named(name string, s mesh.Subscription) mesh.Subscription {
 // Everything of a subscription goes along with its new name, and the old name is kept out.
 func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{mesh.KindOwner, mesh.KindTap} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			e := start(t)
-			m := e.mesh(mesh.Config{})
-			h, fn := script()
-			bad, fails := script(mesh.Permanent(errBoom))
-			parked, parks := script(mesh.RetryAfter(time.Hour, errBoom))
-			called := func(name string) []mesh.Subscription {
-				subs := []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), mesh.Handle(mesh.RawRoute("orders", "bad"), fails), mesh.Handle(mesh.RawRoute("orders", "parked"), parks)}
-				for i := range subs {
-					subs[i] = named(name, subs[i])
-					if kind == mesh.KindTap {
-						subs[i] = mesh.Tap(name, subs[i])
-					}
-				}
-				return subs
-			}
-			p := e.handle(called("old")...)
-			await(t, "the durable", func() bool { return e.durable("old") != nil || e.tap("old") != nil })
-			typed := func(typ string) mesh.Event {
-				ev := e.event("orders")
-				ev.Type = typ
-				e.publish(ev)
-				return ev
-			}
-			done, dead, waits := e.event("orders"), typed("bad"), typed("parked")
-			e.publish(done)
-			e.awaitRecord("old", waits.ID, 1)
-			e.awaitRecord("old", dead.ID, 1)
-			e.awaitDeadLetter()
-			await(t, "the event", func() bool { return h.count() == 1 })
-			if err := m.RenameSubscription(t.Context(), "old", "new", false); !errors.Is(err, mesh.ErrInUse) {
-				t.Fatalf("while it is consumed: %v", err)
-			}
-			p.stop()
-			replay := e.event("orders")
-			replay.Generation = 1
-			e.publishReplay("old", replay)
-			rec := mesh.Record{EventID: replay.ID, Subscription: "old", Consumer: "orders", EventType: ordered, Generation: 1, Status: mesh.RecordReplaying, RetryCount: 4}
-			if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
-				t.Fatal(err)
-			}
-			e.bind(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
+	e := start(t)
+	m := e.mesh(mesh.Config{})
+	h, fn := script()
+	bad, fails := script(mesh.Permanent(errBoom))
+	parked, parks := script(mesh.RetryAfter(time.Hour, errBoom))
+	called := func(name string) []mesh.Subscription {
+		subs := []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), mesh.Handle(mesh.RawRoute("orders", "bad"), fails), mesh.Handle(mesh.RawRoute("orders", "parked"), parks)}
+		for i := range subs {
+			subs[i] = named(name, subs[i])
+		}
+		return subs
+	}
+	p := e.handle(called("old")...)
+	await(t, "the durable", func() bool { return e.durable("old") != nil })
+	typed := func(typ string) mesh.Event {
+		ev := e.event("orders")
+		ev.Type = typ
+		e.publish(ev)
+		return ev
+	}
+	done, dead, waits := e.event("orders"), typed("bad"), typed("parked")
+	e.publish(done)
+	e.awaitRecord("old", waits.ID, 1)
+	e.awaitRecord("old", dead.ID, 1)
+	e.awaitDeadLetter()
+	await(t, "the event", func() bool { return h.count() == 1 })
+	if err := m.RenameSubscription(t.Context(), "old", "new", false); !errors.Is(err, mesh.ErrInUse) {
+		t.Fatalf("while it is consumed: %v", err)
+	}
+	p.stop()
+	replay := e.event("orders")
+	replay.Generation = 1
+	e.publishReplay("old", replay)
+	rec := mesh.Record{EventID: replay.ID, Subscription: "old", Consumer: "orders", EventType: ordered, Generation: 1, Status: mesh.RecordReplaying, RetryCount: 4}
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
+		t.Fatal(err)
+	}
+	e.bind(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 
-			for to, want := range map[string]string{"stock": "there is a subscription stock already", "old": "old already", "a.b": "name must be"} {
-				if err := m.RenameSubscription(t.Context(), "old", to, false); err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("to %s: %v", to, err)
-				}
-			}
-			if err := m.RenameSubscription(t.Context(), "nobody", "new", false); !errors.Is(err, mesh.ErrNoSubscription) {
-				t.Error(err)
-			}
-			for range 2 { // again, as after a fault
-				if err := m.RenameSubscription(t.Context(), "old", "new", false); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := e.runError(called("old")...); !strings.Contains(err.Error(), "subscription old was renamed to new") {
-				t.Error(err)
-			}
-			s, err := m.Subscription(t.Context(), "new")
-			if err != nil || s.Kind != kind || s.Durable == nil || fmt.Sprint(s.Consumers) != "[orders]" || len(s.Floor.Renames) != 1 || s.Floor.Renames[0].From != "old" {
-				t.Fatalf("got %+v, %v; want kind %s, a durable for [orders] and one rename from old", s, err, kind)
-			}
-			for _, id := range []string{dead.ID, waits.ID, replay.ID} {
-				if r := e.record("new", id); r == nil || r.Subscription != "new" || e.record("old", id) != nil {
-					t.Errorf("record %+v, under the old name %+v", r, e.record("old", id))
-				}
-			}
-			open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
-			if err != nil || len(open) != 1 || open[0].Subscription != "new" || open[0].EventID != replay.ID {
-				t.Errorf("decisions %+v: %v", open, err)
-			}
-			for _, name := range []string{"new", "old"} {
-				letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: name}, 10, "")
-				if err != nil || len(letters) != 1 || letters[0].ID != dead.ID {
-					t.Errorf("dead letters of %s: %+v %v", name, letters, err)
-				}
-			}
+	for to, want := range map[string]string{"stock": "there is a subscription stock already", "old": "old already", "a.b": "name must be"} {
+		if err := m.RenameSubscription(t.Context(), "old", to, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("to %s: %v", to, err)
+		}
+	}
+	if err := m.RenameSubscription(t.Context(), "nobody", "new", false); !errors.Is(err, mesh.ErrNoSubscription) {
+		t.Error(err)
+	}
+	for range 2 { // again, as after a fault
+		if err := m.RenameSubscription(t.Context(), "old", "new", false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := e.runError(called("old")...); !strings.Contains(err.Error(), "subscription old was renamed to new") {
+		t.Error(err)
+	}
+	s, err := m.Subscription(t.Context(), "new")
+	if err != nil || s.Durable == nil || fmt.Sprint(s.Consumers) != "[orders]" || len(s.Floor.Renames) != 1 || s.Floor.Renames[0].From != "old" {
+		t.Fatalf("got %+v, %v; want a durable for [orders] and one rename from old", s, err)
+	}
+	for _, id := range []string{dead.ID, waits.ID, replay.ID} {
+		if r := e.record("new", id); r == nil || r.Subscription != "new" || e.record("old", id) != nil {
+			t.Errorf("record %+v, under the old name %+v", r, e.record("old", id))
+		}
+	}
+	open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
+	if err != nil || len(open) != 1 || open[0].Subscription != "new" || open[0].EventID != replay.ID {
+		t.Errorf("decisions %+v: %v", open, err)
+	}
+	for _, name := range []string{"new", "old"} {
+		letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: name}, 10, "")
+		if err != nil || len(letters) != 1 || letters[0].ID != dead.ID {
+			t.Errorf("dead letters of %s: %+v %v", name, letters, err)
+		}
+	}
 
-			e.handle(called("new")...)
-			last := e.event("orders")
-			e.publish(last)
-			await(t, "the last event and the replay", func() bool { return len(h.of(last.ID)) == 1 && len(h.of(replay.ID)) == 1 })
-			if calls := h.of(replay.ID); calls[0].Subscription != "new" || calls[0].Generation != 1 {
-				t.Errorf("replay %+v", calls[0])
-			}
-			await(t, "the replay's record", func() bool { return e.record("new", replay.ID).Status == mesh.RecordDispatched })
-			if r := e.record("new", replay.ID); r.RetryCount != 4 {
-				t.Errorf("the replay's record %+v", r)
-			}
-			if len(bad.of(dead.ID)) != 1 || len(parked.of(waits.ID)) != 1 {
-				t.Errorf("%d and %d calls for what had failed, want 1", len(bad.of(dead.ID)), len(parked.of(waits.ID)))
-			}
-		})
+	e.handle(called("new")...)
+	last := e.event("orders")
+	e.publish(last)
+	await(t, "the last event and the replay", func() bool { return len(h.of(last.ID)) == 1 && len(h.of(replay.ID)) == 1 })
+	if calls := h.of(replay.ID); calls[0].Subscription != "new" || calls[0].Generation != 1 {
+		t.Errorf("replay %+v", calls[0])
+	}
+	await(t, "the replay's record", func() bool { return e.record("new", replay.ID).Status == mesh.RecordDispatched })
+	if r := e.record("new", replay.ID); r.RetryCount != 4 {
+		t.Errorf("the replay's record %+v", r)
+	}
+	if len(bad.of(dead.ID)) != 1 || len(parked.of(waits.ID)) != 1 {
+		t.Errorf("%d and %d calls for what had failed, want 1", len(bad.of(dead.ID)), len(parked.of(waits.ID)))
 	}
 }
 
@@ -160,66 +152,60 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 		"another one, from now on":   {[]string{"stock"}, true, 0, "0 1 1 1 1"},
 		"the same, as after a fault": {[]string{"orders"}, false, 0, "0 1 1 0 2"},
 	} {
-		for _, kind := range []string{mesh.KindOwner, mesh.KindTap} {
-			t.Run(name+" for "+kind, func(t *testing.T) {
-				t.Parallel()
-				e := start(t)
-				m := e.mesh(mesh.Config{})
-				h, fn := script()
-				waits, parks := script(mesh.RetryAfter(time.Hour, errBoom))
-				taking := func(consumers ...string) (subs []mesh.Subscription) {
-					for _, c := range consumers {
-						for typ, fn := range map[string]mesh.Handler{mesh.AnyType: fn, "parked": parks} {
-							s := named("audit", mesh.Handle(mesh.RawRoute(c, typ), fn))
-							if kind == mesh.KindTap {
-								s = mesh.Tap("audit", s)
-							}
-							subs = append(subs, s)
-						}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := start(t)
+			m := e.mesh(mesh.Config{})
+			h, fn := script()
+			waits, parks := script(mesh.RetryAfter(time.Hour, errBoom))
+			taking := func(consumers ...string) (subs []mesh.Subscription) {
+				for _, c := range consumers {
+					for typ, fn := range map[string]mesh.Handler{mesh.AnyType: fn, "parked": parks} {
+						subs = append(subs, named("audit", mesh.Handle(mesh.RawRoute(c, typ), fn)))
 					}
-					return subs
 				}
-				events := []mesh.Event{e.event("stock"), e.event("orders"), e.event("orders"), e.event("stock"), e.event("orders")}
-				events[2].Type = "parked"
-				for _, ev := range events {
-					e.publish(ev)
-				}
-				p := e.handle(taking("orders")...)
-				e.awaitRecord("audit", events[2].ID, 1)
-				await(t, "the server to have the acks of the others", func() bool {
-					s, err := m.Subscription(t.Context(), "audit")
-					return h.count() == 2 && err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == 1
-				})
-				p.stop()
-				if name[:8] == "the same" {
-				} else if err := e.runError(taking(c.consumers...)...); !strings.Contains(err.Error(), "jetmesh subs filter audit --subscribers "+strings.Join(slices.Sorted(slices.Values(c.consumers)), ",")) {
-					t.Error(err)
-				}
-				again, err := m.RefilterSubscription(t.Context(), "audit", c.consumers, mesh.RefilterOptions{KeepPlace: c.keep})
-				if err != nil || again != c.again {
-					t.Errorf("%d messages run again, want %d: %v", again, c.again, err)
-				}
-				e.handle(taking(c.consumers...)...)
-				last := e.event(c.consumers[0])
-				e.publish(last)
-				await(t, "the last event", func() bool { return len(h.of(last.ID)) == 1 })
-				parked := 0
-				if slices.Contains(c.consumers, "orders") {
-					parked = 1
-				}
-				await(t, "the durable to come to the end", func() bool {
-					s, err := m.Subscription(t.Context(), "audit")
-					return err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == parked
-				})
-				calls := make([]string, len(events))
-				for i, ev := range events {
-					calls[i] = fmt.Sprint(len(h.of(ev.ID)) + len(waits.of(ev.ID)))
-				}
-				if got := strings.Join(calls, " "); got != c.runs {
-					t.Errorf("calls %s, want %s", got, c.runs)
-				}
+				return subs
+			}
+			events := []mesh.Event{e.event("stock"), e.event("orders"), e.event("orders"), e.event("stock"), e.event("orders")}
+			events[2].Type = "parked"
+			for _, ev := range events {
+				e.publish(ev)
+			}
+			p := e.handle(taking("orders")...)
+			e.awaitRecord("audit", events[2].ID, 1)
+			await(t, "the server to have the acks of the others", func() bool {
+				s, err := m.Subscription(t.Context(), "audit")
+				return h.count() == 2 && err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == 1
 			})
-		}
+			p.stop()
+			if name[:8] == "the same" {
+			} else if err := e.runError(taking(c.consumers...)...); !strings.Contains(err.Error(), "jetmesh subs filter audit --subscribers "+strings.Join(slices.Sorted(slices.Values(c.consumers)), ",")) {
+				t.Error(err)
+			}
+			again, err := m.RefilterSubscription(t.Context(), "audit", c.consumers, mesh.RefilterOptions{KeepPlace: c.keep})
+			if err != nil || again != c.again {
+				t.Errorf("%d messages run again, want %d: %v", again, c.again, err)
+			}
+			e.handle(taking(c.consumers...)...)
+			last := e.event(c.consumers[0])
+			e.publish(last)
+			await(t, "the last event", func() bool { return len(h.of(last.ID)) == 1 })
+			parked := 0
+			if slices.Contains(c.consumers, "orders") {
+				parked = 1
+			}
+			await(t, "the durable to come to the end", func() bool {
+				s, err := m.Subscription(t.Context(), "audit")
+				return err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == parked
+			})
+			calls := make([]string, len(events))
+			for i, ev := range events {
+				calls[i] = fmt.Sprint(len(h.of(ev.ID)) + len(waits.of(ev.ID)))
+			}
+			if got := strings.Join(calls, " "); got != c.runs {
+				t.Errorf("calls %s, want %s", got, c.runs)
+			}
+		})
 	}
 }
 
@@ -282,10 +268,6 @@ func TestRemovedSubscriptionIsFreeAndKeepsItsPlace(t *testing.T) {
 	}
 	e.bind(named("other", orders(nothing))) // its consumer
 	remove("other", mesh.RemoveOptions{Forget: true})
-	p = e.handle(listen("orders", "orders", nothing)) // its name, for another kind
-	await(t, "the tap", func() bool { return e.tap("orders") != nil })
-	p.stop()
-	remove("orders", mesh.RemoveOptions{Forget: true})
 	for _, calls := range []int{1, 2} {
 		p := e.handle(orders(fn))
 		next := e.event("orders")

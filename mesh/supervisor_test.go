@@ -29,30 +29,27 @@ func TestDurableThatIsDeletedUnderLoadLosesNothing(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	h, fn := script()
-	tap, taps := script()
-	e.handleOn(e.mesh(often), orders(fn), listen("hooks", "orders", taps))
-	await(t, "the durables", func() bool { return e.durable("orders") != nil && e.tap("hooks") != nil })
+	e.handleOn(e.mesh(often), orders(fn))
+	await(t, "the durables", func() bool { return e.durable("orders") != nil })
 	first := e.event("orders")
 	seq := e.publish(first)
 	e.awaitCheckpoint("own_orders", seq)
-	e.awaitCheckpoint("tap_hooks", seq)
 	var events []mesh.Event
 	for range 3 {
 		events = append(events, e.publishMany(20, "orders")...)
 		made := e.durable("orders").Created
 		e.deleteDurable("own_orders")
-		e.deleteDurable("tap_hooks")
 		events = append(events, e.publishMany(20, "orders")...)
 		await(t, "the durables", func() bool {
 			c := e.durable("orders")
-			return c != nil && c.Created.After(made) && e.tap("hooks") != nil
+			return c != nil && c.Created.After(made)
 		})
 	}
 	for _, ev := range events {
-		await(t, "event "+ev.ID, func() bool { return len(h.of(ev.ID)) > 0 && len(tap.of(ev.ID)) > 0 })
+		await(t, "event "+ev.ID, func() bool { return len(h.of(ev.ID)) > 0 })
 	}
-	if n, m := len(h.of(first.ID)), len(tap.of(first.ID)); n != 1 || m != 1 {
-		t.Errorf("%d and %d calls for the event before the first checkpoint, want 1", n, m)
+	if n := len(h.of(first.ID)); n != 1 {
+		t.Errorf("%d calls for the event before the first checkpoint, want 1", n)
 	}
 }
 

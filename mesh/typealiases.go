@@ -22,10 +22,10 @@ const (
 	RecordStarted    = meshtype.RecordStarted
 )
 
-// Kinds of a [Durable].
+// Kinds of a [SubscriptionState].
 const (
 	KindOwner = meshtype.KindOwner
-	KindTap   = meshtype.KindTap
+	KindQueue = meshtype.KindQueue
 )
 
 // States of a stream in a [StreamState]. See [meshtype.StreamCreated].
@@ -71,12 +71,6 @@ type Checkpoint = meshtype.Checkpoint
 // A Rename records a former name of a subscription. See [meshtype.Rename].
 type Rename = meshtype.Rename
 
-// A Gap is a range of the events stream that was trimmed or purged before a tap handled it. See [meshtype.Gap].
-type Gap = meshtype.Gap
-
-// Ahead is a snapshot of a tap's pending messages. See [meshtype.Ahead].
-type Ahead = meshtype.Ahead
-
 // A DeadLetter is an event that a subscription has stopped retrying. See [meshtype.DeadLetter].
 type DeadLetter = meshtype.DeadLetter
 
@@ -101,7 +95,7 @@ type ChangeError = meshtype.ChangeError
 //   - Rate is how many handlers start in the time Per, which is 1 s by default.
 type Limit = meshtype.Limit
 
-// Start is where a new tap begins; by default, at the oldest stored event. Its fields are those of [meshtype.Start]:
+// Start is where a new tap begins; by default, an hour before its first start. Its fields are those of [meshtype.Start]:
 //
 //   - New starts with the events that are sent after the tap is created.
 //   - Since starts with the events that were sent since that time.
@@ -152,7 +146,7 @@ type FairQueue = meshtype.FairQueue
 // TenantEvents counts one tenant's waiting events. See [meshtype.TenantEvents].
 type TenantEvents = meshtype.TenantEvents
 
-// A Queue is a tap without a durable, so that there can be many thousands. See [meshtype.Queue].
+// A Queue holds the events of a webhook endpoint. See [meshtype.Queue].
 type Queue = meshtype.Queue
 
 // A RecordFilter selects failure records; fields that are set must all match. See [meshtype.RecordFilter].

@@ -49,8 +49,8 @@ func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter,
 // Parked counts, by subscription, the failed events that wait in NATS for their next attempt.
 func (v *View) Parked() map[string]int { return v.records.Parked() }
 
-// IsTap reports whether a subscription is, or last was, a tap.
-func (v *View) IsTap(subscription string) bool { return v.records.IsTap(subscription) }
+// IsQueue reports whether a subscription is, or last was, the [Queue] of a webhook endpoint.
+func (v *View) IsQueue(subscription string) bool { return v.records.IsQueue(subscription) }
 
 // Freshness reports how current the view's data is.
 func (v *View) Freshness() Freshness { return v.records.Freshness() }

@@ -148,28 +148,28 @@ func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
 	}
 }
 
-func TestViewKeepsTheKindOfARemovedSubscription(t *testing.T) {
+func TestViewTellsARemovedOwnerEndpointFromAQueue(t *testing.T) {
 	t.Parallel()
 	m := start(t).mesh(mesh.Config{})
-	owner := orders(func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	if err := m.Place(t.Context(), owner, mesh.Tap("audit", owner)); err != nil {
+	owner := func(name, consumer string) mesh.Subscription {
+		return with(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), nothing), func(s *mesh.Subscription) { s.Name = name })
+	}
+	if err := m.Place(t.Context(), owner("hook_owner", "orders")); err != nil {
 		t.Fatal(err)
 	}
 	view := mesh.NewView(m)
 	ended := make(chan struct{})
 	go func() { defer close(ended); view.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
-	await(t, "the view to list the durables", func() bool { return view.IsTap("audit") })
-	for _, name := range []string{"orders", "audit"} {
-		if err := m.RemoveSubscription(t.Context(), name, mesh.RemoveOptions{Force: true}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := m.Place(t.Context(), mesh.Tap("later", owner)); err != nil {
+	await(t, "the view to list the durables", func() bool { return !view.IsQueue("hook_owner") })
+	if err := m.RemoveSubscription(t.Context(), "hook_owner", mesh.RemoveOptions{Force: true, Forget: true}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the view to list the durables again", func() bool { return view.IsTap("later") })
-	if view.IsTap("orders") || !view.IsTap("audit") {
-		t.Errorf("IsTap is %t for the removed owner and %t for the removed tap", view.IsTap("orders"), view.IsTap("audit"))
+	if err := m.Place(t.Context(), owner("hook_later", "stock"), owner("mail", "mail")); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the view to list the durables again", func() bool { return !view.IsQueue("hook_later") })
+	if view.IsQueue("hook_owner") || !view.IsQueue("hook_queue") {
+		t.Errorf("IsQueue is %t for the removed owner and %t for a queue", view.IsQueue("hook_owner"), view.IsQueue("hook_queue"))
 	}
 }

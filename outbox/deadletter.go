@@ -28,7 +28,7 @@ type DeadReplay struct {
 // replayInterruptedAfter is the age at which a replay that has not finished counts as interrupted, and may be repeated.
 const replayInterruptedAfter = time.Minute
 
-// ReplayDead replays a dead letter to the subscription that stored it, an owner or a tap. It raises the failure
+// ReplayDead replays a dead letter to the subscription that stored it, an owner or a webhook queue. It raises the failure
 // record's generation by compare-and-set, updates the row if the subscription is the owner, sends the event, and
 // then deletes the dead letter. Of several concurrent calls one wins, and the others get a [StateError]. After an
 // interruption the dead letter remains, and may be replayed again a minute later.

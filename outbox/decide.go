@@ -49,7 +49,11 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) (checkedOpera
 	if err != nil {
 		return checkedOperator{}, err
 	}
-	owners := map[string]string{}
+	type audience struct {
+		consumer   string
+		hasMessage bool
+	}
+	owners, removed := map[audience]string{}, map[string]bool{}
 	byOwner := map[string][]*targetState{}
 	for _, r := range todo {
 		row, ok := rows[r.ID]
@@ -68,12 +72,18 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) (checkedOpera
 		if !ok {
 			continue
 		}
-		owner, known := owners[row.Consumer]
+		to := audience{row.Consumer, r.op != OpReplay && r.op != opPark && mayAwaitAck(row)}
+		owner, known := owners[to]
 		if !known {
-			if owner, err = o.ownerForDecision(ctx, r.op, row.Consumer); err != nil {
+			owner, err = o.ownerForDecision(ctx, r.op, row.Consumer)
+			if err == nil && owner == "" && to.hasMessage {
+				owner, err = o.formerOwner(ctx, row.Consumer)
+				removed[owner] = true
+			}
+			if err != nil {
 				return checkedOperator{}, err
 			}
-			owners[row.Consumer] = owner
+			owners[to] = owner
 		}
 		r.owner = owner
 		if owner != "" {
@@ -97,6 +107,10 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) (checkedOpera
 			return checkedOperator{}, err
 		}
 		for i, r := range all {
+			if rec := records[i].Record; removed[owner] && rec != nil && rec.Closed() {
+				r.owner = "" // the record stops the message already, and no process will report it to the row
+				continue
+			}
 			r.record = records[i].Record
 			r.revision = records[i].Revision
 			r.unreadable = records[i].Err

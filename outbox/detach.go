@@ -21,7 +21,7 @@ var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it ma
 
 // Detach makes a clone independent of its original, in one transaction. It also works on a physical clone. It skips
 // unsettled events and ends compensation commands. It deletes scheduled and recurring events, the log of published events and its
-// subscribers, unfinished sagas, all flows, and the backup of tokens, rules and endpoints. The outbox gets a new
+// subscribers, the taps, unfinished sagas, all flows, and the backup of tokens, rules and endpoints. The outbox gets a new
 // source id, and unowned events are never handed over to an owner. Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
 	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
@@ -48,6 +48,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		run(`delete from {{schema}}.recurring`)
 		run(`delete from {{schema}}.topic_event`) // a new subscriber must not get the original's events
 		run(`delete from {{schema}}.topic_subscriber`)
+		run(`delete from {{schema}}.tap`)
 		run(`update {{schema}}.topic set published = 0, last_position = 0, last_at = null, purged = 0, purged_until = null`)
 		// A later owner must not get the original's events.
 		run(`update {{schema}}.outbox set unowned = null where unowned`)

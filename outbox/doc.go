@@ -89,18 +89,17 @@
 // # Order
 //
 // Events are sent in no particular order, unless their consumer's owner is ordered (see [mesh.Subscription]). Then
-// the events of each aggregate (type and id) reach the stream in commit order, provided that writers serialise the
-// aggregate, for example by locking its row. Only one event or one atomic batch of an aggregate is in flight at a time,
-// so an event that must be sent again is never overtaken.
+// the events of each aggregate (type and id) reach the stream in commit order. Only one event or one atomic batch of an
+// aggregate is in flight at a time, so an event that must be sent again is never overtaken.
 //
 // There is no order between a written and a published event, or between two outboxes. A scheduled or debounced event
 // takes its place when it is due.
 //
 // # Consumers without an owner
 //
-// If only taps subscribe to a consumer, its rows are dispatched once they are sent, with [Row].Unowned set. When
-// an owner appears, the relay makes these rows pending again in their next generation, and sends them to the owner
-// alone. Newer events of an ordered owner wait behind them. The owner skips the messages that were sent for taps.
+// If a consumer has taps and no owner, the relay settles its written events without a message, and sets [Row].Unowned.
+// When an owner appears, the relay makes these rows pending again in their next generation. Newer events of an ordered
+// owner wait behind them.
 //
 // # Two outboxes
 //

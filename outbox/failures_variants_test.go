@@ -97,6 +97,13 @@ func TestStoredAndNewFailuresHaveVariantsAndAreSearched(t *testing.T) {
 		t.Errorf("searched groups %+v: %v; want one group of 2 events", found, err)
 	}
 
+	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
+		values (gen_random_uuid(), 'audit-on-payouts', 'payout.send', 'payout', '41', '{}', 'application/json', '')`)
+	fail(41, 41, "599")
+	finds(1, outbox.Query{ErrorText: "599", Unsearched: "payout"})
+	finds(0, outbox.Query{ErrorText: "599", Unsearched: "payouts"})
+	exec(t, env, `delete from mesh.outbox where seq = 41`)
+
 	exec(t, env, `update mesh.outbox set error_message = null where seq = 1`)
 	finds(0, outbox.Query{ErrorText: "P_1:"})
 }

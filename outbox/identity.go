@@ -119,7 +119,7 @@ func (o Operator) checkIfReadable(ctx context.Context) (checkedOperator, error) 
 	return checked, err
 }
 
-// checkForDeadLetter checks only a new decision for an owner. A tap's dead letter needs no database, and an interrupted
+// checkForDeadLetter checks only a new decision for an owner. A webhook queue's dead letter needs no database, and an interrupted
 // replay was checked when it began.
 func (o Operator) checkForDeadLetter(ctx context.Context, to *mesh.SubscriptionState, interrupted bool) (checkedOperator, error) {
 	if to.Kind != mesh.KindOwner || interrupted {

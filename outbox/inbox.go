@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/quantity"
@@ -140,9 +142,10 @@ func (d Database) forgetNotes(ctx context.Context, subscription string, rows []R
 		}
 		cause, _ := lineage.Split(r.TraceState)
 		digest := action.DigestOf(&mesh.Event{Cause: cause.Lasting()})
-		for _, key := range inbox.Keys(&r.Event) {
+		noted := taps.Original(&r.Event)
+		for _, key := range inbox.Keys(noted) {
 			subscriptions = append(subscriptions, subscription)
-			consumers = append(consumers, r.Consumer)
+			consumers = append(consumers, noted.Consumer)
 			types = append(types, r.Type)
 			keys = append(keys, key)
 			aggregates = append(aggregates, inbox.Aggregate(&r.Event))
@@ -177,4 +180,24 @@ func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (
 		return 0, fmt.Errorf("outbox: carry the inbox of %s over to %s: %w", from, to, err)
 	}
 	return tag.RowsAffected(), nil
+}
+
+const countInboxRows = `
+select count(*) from {{schema}}.inbox i join unnest($3::text[], $4::text[]) as u (event_type, key) using (event_type, key)
+where i.subscription = $1 and i.consumer = $2`
+
+// countNotes counts the events that a subscription's [Handle] handlers will skip.
+func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
+	types, keys := make([]string, len(events)), make([]string, len(events))
+	for i := range events {
+		noted := taps.Original(&events[i])
+		consumer = noted.Consumer
+		types[i] = noted.Type
+		keys[i] = inbox.Key(noted)
+	}
+	err = d.db().QueryRow(ctx, d.Schema.SQL(countInboxRows), subscription, consumer, types, keys).Scan(&n)
+	if err != nil && store.SQLState(err) != pgerrcode.InsufficientPrivilege { // a refill must work without access to the inbox
+		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
+	}
+	return n, nil
 }

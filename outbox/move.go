@@ -242,8 +242,12 @@ func (s *moveStore) copyNotes(ctx context.Context, consumers []string, since tim
 	if err := s.Inbox.awaitHandlers(ctx, s.move.Wait); err != nil {
 		return err
 	}
+	all, err := meshaccess.Engine(s.op.Mesh).Registry.Taps(ctx)
+	if err != nil {
+		return err
+	}
 	for _, consumer := range consumers {
-		n, err := s.Inbox.copyNotes(ctx, s.ToInbox, s.move.From, s.move.To, consumer, since)
+		n, err := s.Inbox.copyNotes(ctx, s.ToInbox, s.move.From, s.move.To, cmp.Or(all[consumer].Source, consumer), since)
 		s.notes += n
 		if err != nil {
 			return err

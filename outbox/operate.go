@@ -164,6 +164,26 @@ func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (st
 	return owner, err
 }
 
+// mayAwaitAck reports whether the stream may have a message of the row that an owner would still handle.
+func mayAwaitAck(row Row) bool {
+	return row.Status == StatusDispatching || row.Status == StatusFailed
+}
+
+// formerOwner names the removed subscription from which a consumer's next owner takes its messages and failure records.
+// A removed tap has none, since its messages are deleted.
+func (o Operator) formerOwner(ctx context.Context, consumer string) (string, error) {
+	registry := meshaccess.Engine(o.Mesh).Registry
+	all, err := registry.Taps(ctx)
+	if err != nil || !all[consumer].RemovedAt.IsZero() {
+		return "", err
+	}
+	former, err := registry.FormerOwner(ctx, consumer, "")
+	if former == nil {
+		return "", err
+	}
+	return former.Subscription, nil
+}
+
 // checkTransition returns a [StateError] unless allowedFrom permits the operation. It uses the record's status if the
 // record is ahead of the row. Dispatched is final, whether the row or the record says so.
 func checkTransition(op string, row Row, rec *mesh.Record) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
@@ -59,7 +60,8 @@ type Query struct {
 	// Planned selects, if true, the events that their handler has postponed, and otherwise all but those. An ordered
 	// subscriber's postponed event is waiting unless it has failed earlier. It then matches only if States has waiting.
 	Planned *bool `json:",omitempty"`
-	// Unsearched is a consumer whose errors and headers the caller may not read: ErrorText and Tenant match none of its events.
+	// Unsearched is a consumer whose errors and headers the caller may not read: ErrorText and Tenant match none of its
+	// events, and no tap's copies of them.
 	Unsearched string `json:"-"`
 	// Hidden marks where the part of an error begins that the caller may not read: ErrorText must occur before Hidden
 	// matches. It is applied to lower-case text, and must also be a valid Postgres regular expression.
@@ -260,7 +262,7 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 		c.add(tenant.OfSQL("o.headers")+" = $%d", q.Tenant)
 	}
 	if q.hidesConsumer() {
-		c.add("o.consumer <> $%d", q.Unsearched)
+		c.add(taps.NotSourceOrOn("o.consumer", "$%[1]d"), q.Unsearched)
 	}
 	if !q.CreatedFrom.IsZero() {
 		c.add("o.created_at >= $%d", q.CreatedFrom)

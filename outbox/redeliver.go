@@ -12,14 +12,14 @@ import (
 
 const opRedeliver = "redeliver"
 
-// Redeliver sends an event of this outbox to one tap again, whatever its result there was. The event's row and its
-// owner are not affected. The redelivery supersedes the tap's pending retries of the event. For the tap it counts as a
+// Redeliver sends an event of this outbox to the queue of one webhook endpoint again, whatever its result there was. The event's row and its
+// owner are not affected. The redelivery supersedes the queue's pending retries of the event. For the queue it counts as a
 // replay, and keeps its retry count; see [Action].ResetRetries.
 //
-// It returns [ErrNotFound] if the outbox has no such event. It returns a [StateError] if the tap does not subscribe to
-// the event's consumer, if the payload was erased or purged, or if a replay to the tap is in progress. It returns
-// [mesh.ErrConflict] if the tap or another operator changed the event's record meanwhile.
-func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error {
+// It returns [ErrNotFound] if the outbox has no such event. It returns a [StateError] if the queue does not get
+// the consumer's events, if the payload was erased or purged, or if a replay to the queue is in progress. It returns
+// [mesh.ErrConflict] if the endpoint or another operator changed the event's record meanwhile.
+func (o Operator) Redeliver(ctx context.Context, queue, id string, a Action) error {
 	refuse := func(status, reason string) error {
 		return &StateError{Op: opRedeliver, EventID: id, Status: status, Reason: reason}
 	}
@@ -31,12 +31,12 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
-	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, tap)
+	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, queue)
 	switch {
 	case err != nil:
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
-	case s.Kind != mesh.KindTap || !s.Exists() || !slices.Contains(s.Consumers, row.Consumer):
-		return refuse("", fmt.Sprintf("%s is not a tap on the events of %s", tap, row.Consumer))
+	case s.Queue == nil || !slices.Contains(s.Consumers, row.Consumer):
+		return refuse("", fmt.Sprintf("%s is no webhook endpoint that gets the events of %s", queue, row.Consumer))
 	case row.ContentType == mesh.ErasedContentType:
 		return refuse("", "its payload was erased")
 	case row.Purged():
@@ -46,11 +46,11 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
-	rec, revision, err := o.Mesh.Record(ctx, tap, id)
+	rec, revision, err := o.Mesh.Record(ctx, queue, id)
 	if err != nil {
 		return err
 	}
-	retries, err := o.retriesAt(ctx, tap, 0)
+	retries, err := o.retriesAt(ctx, queue, 0)
 	if err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		return err
 	}
 	now := o.Mesh.Now()
-	// A tap's generations are independent of the row's.
+	// A queue's generations are independent of the row's.
 	row.Source = state.Source
 	row.Sequence = row.Seq
 	row.Generation = 0
-	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
+	next := cmp.Or(rec, firstRecord(&row.Event, queue, 0, retries, now))
 	// An interrupted job repeats its call; the failure record makes a second message harmless.
 	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID
 	if !resumed {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -34,7 +33,7 @@ type Refilled struct {
 
 	// The next two counts are set only with [RefillOptions].CountIgnored.
 	Noted    int // published events that a [Handle] handler will skip, because the inbox has their note
-	Recorded int // published events that a tap will skip, because its failure record has their result
+	Recorded int // published events that a webhook queue will skip, because its failure record has their result
 
 	// OutOfOrder says that the subscription is ordered, and gets these events after newer ones; see
 	// [mesh.Event].Sequence.
@@ -46,7 +45,6 @@ type RefillOptions struct {
 	Types                      []string
 	AggregateType, AggregateID string
 	// ForgetNotes deletes the events' notes from Inbox, so that [Handle] handlers have their effect again, on every call.
-	// For a tap, the refill fails if Inbox has no note of that tap at all.
 	ForgetNotes bool
 	Inbox       Database
 	// CountIgnored counts the events that will not reach the handler, see [Refilled]. It costs further reads.
@@ -56,11 +54,16 @@ type RefillOptions struct {
 // refillBatch bounds the rows that are read and published at once. store.MaxReadBytes bounds their payloads.
 const refillBatch = 200
 
+// originalCreatedAt is null unless row o is a tap's copy. A copy may be made long after its original.
+const originalCreatedAt = `(select created_at from {{schema}}.outbox
+	where id = substring(o.headers ->> '` + taps.Header + `' from ' ([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}) ')::uuid)`
+
 const refillRows = `
 select ` + rowColumns + ` from (
 	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows between unbounded preceding and 1 preceding) as before from (
-		select * from {{schema}}.outbox
-		where consumer = $1 and seq > $2 and (published_at >= $3 or not $7 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
+		select * from {{schema}}.outbox o
+		where consumer = $1 and seq > $2 and (published_at >= $3 or not $7 and settled_at >= $3) and ($7 or status = 'dispatched')
+			and (created_at < $4 or ` + originalCreatedAt + ` < $4)
 			and (coalesce(cardinality($8::text[]), 0) = 0 or event_type = any($8)) and $9 in ('', aggregate_type) and $10 in ('', aggregate_id)
 		order by seq limit $5
 	) r
@@ -70,19 +73,16 @@ select ` + rowColumns + ` from (
 // sent at or after from, and written before to. For an owner, it adds those that were sent earlier and handled at or
 // after from. It does not change their rows.
 //
-// For a tap, use it for events that the tap missed because the stream was trimmed (see [mesh.Gap]), passed over, or
-// should see again. If an event has a failure record at the tap, the record decides whether the handler runs; other
-// events are handled again.
+// A tap names the consumer that it listens to. It gets the events that it has handled as an owner does, and new copies of
+// those that it never got: from before its start, or of a type that it has added since.
 //
 // For the consumer's owner, Refill sends the events that it has already handled. Use it when their effects are
 // lost, for example after the owner's database was restored from a backup. The handler runs for each event, even one
 // that failed before it succeeded; only events that an operator settled, and copies from before a rebuild, are left
 // out. A handler made with [Handle] skips events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
-// Afterwards, Refill closes the tap's gaps for the consumer within the time span, and its records of passed-over types
-// that now have a handler. With a filter it closes no gap.
-//
-// After an error it is safe to run again: events sent within the server's dedupe window are not sent twice.
+// After an error it is safe to run again: events sent within the server's dedupe window are not sent twice. But a
+// tap that has already handled a new copy gets it once more.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
 	done, err := o.refill(ctx, subscription, consumer, from, to, opts)
 	return done.Refilled, err
@@ -111,28 +111,26 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 	case !s.Exists():
 		return done, fmt.Errorf("outbox: refill %s: it has no durable: start a process that runs it", subscription)
-	case !slices.Contains(s.Consumers, consumer):
-		return done, fmt.Errorf("outbox: refill %s: it takes the events of %s, not of %s", subscription, strings.Join(s.Consumers, ", "), consumer)
 	}
-	tap := s.Kind == mesh.KindTap
-	inbox, run := opts.Inbox.or(o.database()), "refill"
-	var types taptypes.Types
-	if tap {
-		if types, err = taptypes.Current(ctx, o.floors(), subscription, o.Mesh.Now()); err != nil {
+	if !slices.Contains(s.Consumers, consumer) {
+		all, err := meshaccess.Engine(o.Mesh).Registry.Taps(ctx)
+		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
-		if types.Round > 0 {
-			run += strconv.Itoa(types.Round)
+		for _, own := range all.Of(consumer) {
+			if slices.Contains(s.Consumers, own) {
+				return checked.refillTap(ctx, &s, own, all[own], from, to, opts)
+			}
 		}
+		return done, fmt.Errorf("outbox: refill %s: it takes the events of %s, not of %s", subscription, strings.Join(s.Consumers, ", "), consumer)
 	}
+	queue := s.Queue != nil
+	inbox, run := opts.Inbox.or(o.database()), "refill"
 	if opts.ForgetNotes {
 		if err := o.in(inbox).refuseReplaced(ctx); err != nil {
 			return done, fmt.Errorf("outbox: the inbox in %s: %w", inbox.name(), err)
 		}
-		if err = inbox.require(ctx, "inbox", "select", "delete"); err == nil && tap {
-			err = inbox.requireNotes(ctx, subscription)
-		}
-		if err != nil {
+		if err := inbox.require(ctx, "inbox", "select", "delete"); err != nil {
 			return done, err
 		}
 		// Use new message ids: with its inbox row deleted, an event must not be dropped as a duplicate of an earlier
@@ -147,7 +145,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 		return done, err
 	}
 	for seq := int64(0); ; {
-		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap,
+		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, queue,
 			opts.Types, opts.AggregateType, opts.AggregateID)
 		if err == nil {
 			batch, err = o.schema().withSharedPayloads(ctx, o.db(), batch)
@@ -156,10 +154,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
 		if len(batch) == 0 {
-			if tap {
-				err = checked.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
-			}
-			if err == nil && done.Purged == 0 && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
+			if done.Purged == 0 && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
 				err = checked.noteRefill(ctx, &s, consumer, from, to)
 			}
 			return done, err
@@ -176,7 +171,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 		if err != nil {
 			return done, err
 		}
-		batch = slices.DeleteFunc(batch, func(r Row) bool { return !tap && superseded[r.ID] })
+		batch = slices.DeleteFunc(batch, func(r Row) bool { return !queue && superseded[r.ID] })
 		// The notes go first, so that the generations exceed those of all runs that have written them.
 		if opts.ForgetNotes {
 			n, err := o.forgetRefilled(ctx, inbox, &s, batch)
@@ -186,8 +181,8 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 			}
 		}
 		recorded := 0
-		if tap {
-			recorded, err = o.setTapGenerations(ctx, subscription, batch, opts)
+		if queue {
+			recorded, err = o.setQueueGenerations(ctx, subscription, batch, opts)
 		} else {
 			batch, err = o.raiseGenerations(ctx, subscription, batch)
 		}
@@ -223,7 +218,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 
 // forgetRefilled deletes the notes of a batch, except of the events that an owner's refill leaves out.
 func (o Operator) forgetRefilled(ctx context.Context, inbox Database, s *mesh.SubscriptionState, batch []Row) (n int, err error) {
-	if s.Kind != mesh.KindTap {
+	if s.Queue == nil {
 		batch, err = o.raiseGenerations(ctx, s.Name, slices.Clone(batch))
 		if err != nil {
 			return 0, err
@@ -252,11 +247,8 @@ func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionSta
 	if err := o.db().QueryRow(ctx, o.schema().SQL(selectLastLeftOut), consumer, from).Scan(&leftOut); err != nil {
 		return fmt.Errorf("outbox: look for events of %s before the refill: %w", consumer, err)
 	}
-	reader := marks.Reader{Subscription: s.Name, Consumer: consumer, Tap: s.Kind == mesh.KindTap}
+	reader := marks.Reader{Subscription: s.Name, Consumer: consumer}
 	refill := marks.Refill{Reader: reader.Key(), Sources: append(sources.Former, sources.Source), From: leftOut.Time, To: to}
-	if reader.Tap {
-		refill.From = from.Add(marks.TapLag)
-	}
 	if err := marks.In(meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
 		return fmt.Errorf("outbox: note the refill of %s: %w", s.Name, err)
 	}
@@ -314,4 +306,32 @@ func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Ro
 func (r Row) Purged() bool {
 	media, _, _ := strings.Cut(r.ContentType, ";")
 	return r.Payload == nil || r.ContentType == mesh.ErasedContentType || len(r.Payload) == 0 && strings.HasSuffix(strings.TrimSpace(media), "json")
+}
+
+// setQueueGenerations sets each event's generation for a webhook queue. It counts the events for which the queue's failure record
+// will supply the outcome, so that the handler does not run.
+func (o Operator) setQueueGenerations(ctx context.Context, queue string, batch []Row, opts RefillOptions) (recorded int, err error) {
+	ids := make([]string, len(batch))
+	for i := range batch {
+		ids[i] = batch[i].ID
+		batch[i].Generation = 0
+	}
+	if !opts.ForgetNotes && !opts.CountIgnored {
+		return 0, nil
+	}
+	records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, queue, ids)
+	if err != nil {
+		return 0, err
+	}
+	for i, r := range records {
+		if batch[i].Purged() {
+			continue
+		}
+		next, final := generation.ForQueueRefill(r.Record, opts.ForgetNotes)
+		batch[i].Generation = next
+		if final && opts.CountIgnored {
+			recorded++
+		}
+	}
+	return recorded, nil
 }

@@ -6,129 +6,90 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgerrcode"
-
-	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/generation"
-	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/tapcopy"
 )
 
-func (o Operator) floors() *kv.Bucket {
-	return kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket())
-}
-
-// unhandledSpansWithin lists the time spans in which a tap skipped events for lack of a handler, if they are due for a
-// refill and lie within the given range. It covers all outboxes.
-func unhandledSpansWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
-	return slices.DeleteFunc(t.Due(), func(s taptypes.Span) bool {
-		return s.Consumer != consumer || len(types) > 0 && !slices.Contains(types, s.Type) || s.Since.Before(from) || s.Until.After(to)
-	})
-}
-
-// closeRefilled removes the records of a tap's missed events that a complete refill has covered: those trimmed from the
-// stream, and those skipped for lack of a handler. before is the tap's state when the refill began: types that had no
-// handler then were skipped again, so their records stay.
-func (o checkedOperator) closeRefilled(ctx context.Context, tap, consumer string, from, to time.Time, opts RefillOptions, before taptypes.Types) error {
-	if opts.AggregateType+opts.AggregateID != "" {
-		return nil
+// refillTap refills a tap's own consumer, and then makes the copies that it lacks.
+func (o checkedOperator) refillTap(ctx context.Context, s *mesh.SubscriptionState, consumer string, t taps.Tap, from, to time.Time, opts RefillOptions) (refillResult, error) {
+	done, err := o.refill(ctx, s.Name, consumer, from, to, opts)
+	if err != nil {
+		return done, err
 	}
-	if len(opts.Types) == 0 {
-		if err := meshaccess.Engine(o.Mesh).Registry.MarkRefilled(ctx, tap, consumer, from, to); err != nil {
-			return err
+	for seq := int64(0); ; {
+		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), t.Source, seq, from, to, refillBatch, store.MaxReadBytes, true,
+			opts.Types, opts.AggregateType, opts.AggregateID)
+		if err == nil {
+			batch, err = o.schema().withSharedPayloads(ctx, o.db(), batch)
+		}
+		if err != nil {
+			return done, fmt.Errorf("outbox: read events of %s: %w", t.Source, err)
+		}
+		if len(batch) == 0 {
+			return done, o.noteFormerTapRefill(ctx, s.Name, t.Source, from, to, opts)
+		}
+		seq = batch[len(batch)-1].Seq
+		if err := o.copyMissing(ctx, s.Name, consumer, t, batch, opts, &done.Refilled); err != nil {
+			return done, err
+		}
+		done.OutOfOrder = done.Published > 0 && s.Durable.Ordered
+	}
+}
+
+func (o checkedOperator) copyMissing(ctx context.Context, tap, consumer string, t taps.Tap, batch []Row, opts RefillOptions, done *Refilled) error {
+	_, takesAll := t.Types[mesh.AnyType]
+	var ids []string
+	for _, r := range batch {
+		if _, takes := t.Types[r.Type]; takes || takesAll {
+			ids = append(ids, r.ID)
 		}
 	}
-	spans := unhandledSpansWithin(before, consumer, from, to, opts.Types)
-	if len(spans) == 0 {
-		return nil
-	}
-	ids, err := o.schema().Sources(ctx, o.db())
+	ids, err := tapcopy.Uncopied(ctx, o.db(), store.Schema(o.schema()), consumer, ids)
 	if err != nil {
 		return err
 	}
-	return taptypes.RemoveSpans(ctx, o.floors(), tap, slices.DeleteFunc(spans, func(s taptypes.Span) bool { return s.Source != "" && !ids.Owns(s.Source) }))
+	batch = slices.DeleteFunc(batch, func(r Row) bool { return !slices.Contains(ids, r.ID) || r.Purged() })
+	done.Missing += len(ids) - len(batch)
+	ids = nil
+	var events []mesh.Event
+	for _, r := range batch {
+		ids = append(ids, r.ID)
+		events = append(events, r.Event)
+	}
+	inbox, n := opts.Inbox.or(o.database()), 0
+	switch { // the tap has notes without copies if an old release has handled the events
+	case opts.ForgetNotes:
+		n, err = inbox.forgetNotes(ctx, tap, batch)
+		done.Forgotten += n
+	case opts.CountIgnored:
+		n, err = inbox.countNotes(ctx, tap, t.Source, events)
+		done.Noted += n
+	}
+	if err != nil {
+		return err
+	}
+	n, err = tapcopy.Copy(ctx, o.db(), store.Schema(o.schema()), consumer, ids)
+	done.Published += n
+	return err
 }
 
-// DismissPassed declares that a tap does not need the events that it passed over before it had a handler for them, so
-// that jetmesh doctor stops advising their refill. It applies to the events of all outboxes; without types, to all
-// types. It returns the number of records removed, one for each type and outbox, and does not use the database.
-func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from, to time.Time, types ...string) (int, error) {
-	if _, err := o.Mesh.Subscription(ctx, tap); err != nil {
-		return 0, err
+// noteFormerTapRefill ends the alarm of a loss that an old release has stored for a tap.
+func (o checkedOperator) noteFormerTapRefill(ctx context.Context, tap, source string, from, to time.Time, opts RefillOptions) error {
+	if len(opts.Types) > 0 || opts.AggregateType+opts.AggregateID != "" {
+		return nil
 	}
-	t, err := taptypes.Current(ctx, o.floors(), tap, o.Mesh.Now())
+	sources, err := o.schema().Sources(ctx, o.DB)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	spans := unhandledSpansWithin(t, consumer, from, to, types)
-	if err := taptypes.RemoveSpans(ctx, o.floors(), tap, spans); err != nil {
-		return 0, err
-	}
-	return len(spans), nil
-}
-
-// setTapGenerations sets each event's generation for a tap. It counts the events for which the tap's failure record
-// will supply the outcome, so that the handler does not run.
-func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
-	ids := make([]string, len(batch))
-	for i := range batch {
-		ids[i] = batch[i].ID
-		batch[i].Generation = 0
-	}
-	if !opts.ForgetNotes && !opts.CountIgnored {
-		return 0, nil
-	}
-	records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, tap, ids)
-	if err != nil {
-		return 0, err
-	}
-	for i, r := range records {
-		if batch[i].Purged() {
-			continue
-		}
-		next, final := generation.ForTapRefill(r.Record, opts.ForgetNotes)
-		batch[i].Generation = next
-		if final && opts.CountIgnored {
-			recorded++
-		}
-	}
-	return recorded, nil
-}
-
-// requireNotes returns an error if the inbox records no event as handled by the tap. The tap then probably uses another
-// inbox, and the refill would have no effect.
-func (d Database) requireNotes(ctx context.Context, tap string) error {
-	var found bool
-	err := d.db().QueryRow(ctx, d.Schema.SQL(`select exists (select from {{schema}}.inbox where subscription = $1)`), tap).Scan(&found)
-	if err != nil {
-		return fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
-	}
-	if !found {
-		return &mesh.FieldError{Field: "forgetNotes", Reason: fmt.Sprintf(
-			"finds no inbox note of %s in %s: name the database of its transactional handlers (%s), or refill without %s",
-			tap, d.name(), setting.Name("RefillOptions.Inbox", "--inbox-url"), setting.Name("ForgetNotes", "--forget-notes"))}
+	reader := marks.Reader{Subscription: tap, Consumer: source, Tap: true}
+	refill := marks.Refill{Reader: reader.Key(), Sources: append(sources.Former, sources.Source), From: from.Add(marks.TapLag), To: to}
+	if err := marks.In(meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
+		return fmt.Errorf("outbox: note the refill of %s: %w", tap, err)
 	}
 	return nil
-}
-
-const countInboxRows = `
-select count(*) from {{schema}}.inbox i join unnest($3::text[], $4::text[]) as u (event_type, key) using (event_type, key)
-where i.subscription = $1 and i.consumer = $2`
-
-// countInboxRows counts the events that a subscription's [Handle] handlers will skip.
-func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
-	types, keys := make([]string, len(events)), make([]string, len(events))
-	for i := range events {
-		types[i] = events[i].Type
-		keys[i] = inbox.Key(&events[i])
-	}
-	err = d.db().QueryRow(ctx, d.Schema.SQL(countInboxRows), subscription, consumer, types, keys).Scan(&n)
-	if err != nil && store.SQLState(err) != pgerrcode.InsufficientPrivilege { // a refill must work without access to the inbox
-		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
-	}
-	return n, nil
 }

@@ -40,9 +40,8 @@ type RelayConfig struct {
 	// ClaimTimeout is how long the relay waits for the outcome of an acked event, or for an overdue retry, before it
 	// sends the event again; default 10 min, at least 1s.
 	ClaimTimeout time.Duration
-	// StreamRetention is how long the stream keeps messages that their owner has acked, for taps that fall behind;
-	// default 1 h. The stream keeps less when it is over 80% full, and more while an older message waits for its owner.
-	// While it has room, it keeps the messages that an ordered tap or webhook endpoint needs for up to Retention.
+	// StreamRetention is how long the stream keeps messages that their owner has acked; default 1 h. The stream keeps
+	// less when it is over 80% full, and more while an older message waits for its owner.
 	StreamRetention time.Duration
 	// Retention is how long a settled event is kept, with its attempts, failure records and dead letters; default 7
 	// days, 1 min to 10 years. Its idempotency key is known for just as long. An unsettled event is never purged. The

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -13,6 +14,7 @@ import (
 
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
@@ -124,7 +126,7 @@ func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, 
 	var written Written
 	box := New(o.DB).WithSchema(o.Schema)
 	err := box.run(detached, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
+		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; select `+store.KeepSeq+`; `+readcommitted.Settings); err != nil {
 			return err
 		}
 		skipped, err := tx.Exec(ctx, o.schema().SQL(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount, r.next.ErrorCode, errortext.Storable(r.next.ErrorMessage))
@@ -209,6 +211,9 @@ func (edit Edit) applyTo(original *Row) mesh.Event {
 		const maxKey = 128
 		suffix := "/edit-" + e.ID[len(e.ID)-12:]
 		e.IdempotencyKey = key[:min(len(key), maxKey-len(suffix))] + suffix
+	}
+	if seen := taps.Original(&original.Event); seen.Consumer != original.Consumer { // a tap's handler must get the new id and key too
+		e.Headers[taps.Header] = strings.TrimSpace(fmt.Sprint(seen.Consumer, " ", e.ID, " ", seen.Sequence, " ", e.IdempotencyKey))
 	}
 	return e
 }

@@ -24,7 +24,7 @@ const (
 // A Row is an event in its outbox. The fields of the embedded event are listed at [jetmesh/mesh/event.Event].
 type Row struct {
 	mesh.Event
-	Seq          int64
+	Seq          int64 // may still rise at commit, if another transaction writes to the aggregate meanwhile
 	Status       string
 	Attempt      int // number of the last attempt that was applied, within the event's generation
 	RetryCount   int

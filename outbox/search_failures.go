@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/tenant"
 )
 
@@ -98,7 +99,7 @@ func (q *Query) addFailures(c *clauses) {
 		}
 	}
 	if q.hidesConsumer() {
-		c.add("f.consumer <> $%d", q.Unsearched)
+		c.add(taps.NotSourceOrOn("f.consumer", "$%[1]d"), q.Unsearched)
 	}
 	if q.ErrorText != "" {
 		c.add("strpos(f.error_text, lower($%d)) > 0", q.ErrorText)

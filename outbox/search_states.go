@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
@@ -58,7 +59,7 @@ func (q *Query) keeps(r *Row) bool {
 	switch {
 	case len(q.Statuses) > 0 && !slices.Contains(q.Statuses, r.Status):
 		return false
-	case q.Tenant != "" && tenant.Of(r.Headers) != q.Tenant, q.hidesConsumer() && r.Consumer == q.Unsearched:
+	case q.Tenant != "" && tenant.Of(r.Headers) != q.Tenant, q.hidesConsumer() && taps.IsSourceOrOn(r.Consumer, q.Unsearched):
 		return false
 	}
 	return len(q.States) == 0 || slices.Contains(q.States, eventstate.Of(r.Status, r.NextRetryAt != nil, slices.Contains(q.Running, r.ID)))

@@ -153,8 +153,11 @@ func TestWaitForASubscriberWithOnlyTaps(t *testing.T) {
 	exec(t, env, `insert into mesh.topic_subscriber (consumer, event_type) values ('tapped', 'clock.ticked')`)
 	id := scan[string](t, env, `select mesh.publish('clock.ticked', 'clock', '1', '1') ->> 'id'`)
 	env.Relay(outbox.RelayConfig{})
-	if r, err := outbox.New(env.Pool).Wait(patience(t), id, ""); err != nil || r.State != outbox.TapsOnly {
-		t.Errorf("%+v, %v", r, err)
+	env.AwaitCount(outbox.StatusDispatched, 1) // the tap's copy
+	brief, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if r, err := outbox.New(env.Pool).Wait(brief, id, ""); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("before the subscriber has started: %+v, %v", r, err)
 	}
 	owner, _ := ticks(fixture.Tick.Subscriber("tapped", mesh.FromOldest))
 	env.Handle(owner)

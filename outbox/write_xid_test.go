@@ -70,7 +70,7 @@ func TestOpenTransactionAboveAllThatEndedIsRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer late.Rollback(context.Background())
-		first, err := outbox.New(nil).Write(t.Context(), late, meshtest.Event("orders"))
+		first, err := outbox.New(nil).Write(t.Context(), late, fixture.Apart("orders"))
 		if err != nil {
 			t.Fatal(err)
 		}

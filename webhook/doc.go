@@ -42,8 +42,7 @@
 // # One event, several endpoints
 //
 // The subscription above owns its consumer: each event goes to one endpoint, whose response decides the event's status.
-// Each additional endpoint is a [Tap]: a durable with its own progress, retries, failure records, dead letters and type
-// filter. One event can reach any number of taps, and none waits for another. A tap is added, paused, replayed to or
-// removed like any other subscription. It uses the same client, lane, signatures and states, and treats responses the
-// same way.
+// Each additional endpoint is a [Tap]: a subscriber with its own copy of each event; see [mesh.Tap]. One event can reach
+// any number of taps, and none waits for another. A tap uses the same client, lane, signatures and states, and treats
+// responses the same way.
 package webhook

@@ -20,7 +20,7 @@ type TapConfig struct {
 	Consumers []string // the consumers whose events are delivered; default "webhook"
 	Types     []string // event types, such as order.created or the prefix order.*; default all
 	Endpoint  Endpoint
-	Start     mesh.Start // where a new subscription starts; default: the stream's oldest event
+	Start     mesh.Start // where a new tap starts
 
 	Match func(*mesh.Event) bool // an additional filter, applied after Types; default all
 	// Admit is a last filter that can fail. Its error is the handler's.
@@ -47,8 +47,7 @@ type TapConfig struct {
 //	m.Handle(webhook.Tap(cfg)...)
 //
 // A tap gets the events of all tenants unless Match excludes them; package endpoints has endpoints for one tenant.
-// It ignores the webhook.* headers of events. While the endpoint is disabled or unreachable, its events wait in the
-// stream for as long as the stream retains them. The outbox's Operator.Refill sends missed events again.
+// It ignores the webhook.* headers of events. While the endpoint is disabled or unreachable, its events wait.
 func Tap(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(false, nil)
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {

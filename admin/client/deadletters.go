@@ -30,7 +30,7 @@ func (c *Client) ReplayDeadLetter(ctx context.Context, seq int64, a ReplayAction
 	return post[Replayed](ctx, c, a, p, deadLettersPath, formatSeq(seq), "replay")
 }
 
-// DiscardDeadLetter removes a dead letter. An owner's event stays failed, and a tap's counts as skipped.
+// DiscardDeadLetter removes a dead letter. A subscriber's event stays failed, and a webhook endpoint's counts as skipped.
 func (c *Client) DiscardDeadLetter(ctx context.Context, seq int64, a Action, p ...DiscardDeadLetterParams) (DeadLetter, error) {
 	return post[DeadLetter](ctx, c, a, p, deadLettersPath, formatSeq(seq), "discard")
 }

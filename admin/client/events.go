@@ -32,7 +32,7 @@ func (c *Client) SummarizeEvents(ctx context.Context, p ...SummarizeEventsParams
 	return get[EventSummary](ctx, c, p, eventsPath, "failure-summary")
 }
 
-// ListFailureGroups returns failures grouped by cause, including taps' failures and events waiting for disabled webhook
+// ListFailureGroups returns failures grouped by cause, including failed webhooks and events waiting for disabled webhook
 // endpoints.
 func (c *Client) ListFailureGroups(ctx context.Context, p ...ListFailureGroupsParams) (FailureGroupList, error) {
 	return get[FailureGroupList](ctx, c, p, "failure-groups")

@@ -767,7 +767,7 @@ func (e ServerStateName) Valid() bool {
 // Defines values for SubscriptionKind.
 const (
 	Owner SubscriptionKind = "owner"
-	Tap   SubscriptionKind = "tap"
+	Queue SubscriptionKind = "queue"
 )
 
 // Valid indicates whether the value is a known member of the SubscriptionKind enum.
@@ -775,7 +775,7 @@ func (e SubscriptionKind) Valid() bool {
 	switch e {
 	case Owner:
 		return true
-	case Tap:
+	case Queue:
 		return true
 	default:
 		return false
@@ -1213,7 +1213,7 @@ type BlockedAggregate struct {
 type CancelAction struct {
 	Reason string `json:"reason,omitempty,omitzero"`
 
-	// Subscription whose run; default: the owner's, or else the only one
+	// Subscription whose run; default: the only one
 	Subscription string `json:"subscription,omitempty,omitzero"`
 }
 
@@ -2059,7 +2059,7 @@ type Event struct {
 	Tenant  string `json:"tenant,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
 
-	// Unowned sent to taps alone: no owner has handled it. An owner that starts within its retention gets it
+	// Unowned only taps or webhook endpoints listen to its consumer: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 
@@ -2106,7 +2106,7 @@ type EventCounts struct {
 	// Incomplete NATS or Postgres has not answered in time: the counts may be old, and 0 means unknown
 	Incomplete bool `json:"incomplete,omitempty,omitzero"`
 
-	// Listed false for taps and webhook queues, whose events have no rows: no list has what these counts count
+	// Listed false for webhook queues, whose events have no rows: no list has what these counts count
 	Listed bool `json:"listed"`
 
 	// Planned of retrying: postponed by their handler, which is no failure; absent if 0
@@ -2164,6 +2164,9 @@ type EventDetail struct {
 	// NotBefore only of an event that waits in /scheduled-events
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
 
+	// OriginalId of the copy for a tap: the id of the event that its handler sees
+	OriginalId string `json:"originalId,omitempty,omitzero"`
+
 	// Outbox with outbox=*: the name of its outbox
 	Outbox string `json:"outbox,omitempty,omitzero"`
 
@@ -2180,7 +2183,7 @@ type EventDetail struct {
 	// PublishedId id of the published event that this event is a copy of
 	PublishedId string `json:"publishedId,omitempty,omitzero"`
 
-	// Records what failed, by subscription: the owner and the taps
+	// Records what failed, by subscription: the owner and the webhook endpoints
 	Records []FailureRecord `json:"records,omitempty,omitzero"`
 
 	// ReplacedBy id of the edited copy that was written in its place
@@ -2202,7 +2205,7 @@ type EventDetail struct {
 	Tenant  string `json:"tenant,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
 
-	// Unowned sent to taps alone: no owner has handled it. An owner that starts within its retention gets it
+	// Unowned only taps or webhook endpoints listen to its consumer: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 
@@ -2500,7 +2503,7 @@ type FailureGroup struct {
 	// Status held: they wait for a disabled webhook endpoint
 	Status FailureGroupStatus `json:"status"`
 
-	// Subscription a tap, or the owner of another outbox's events; without it, these are events of this outbox
+	// Subscription the queue of a webhook endpoint, or the owner of another outbox's events; without it, these are events of this outbox
 	Subscription string `json:"subscription,omitempty,omitzero"`
 	Total        int    `json:"total"`
 
@@ -3302,7 +3305,7 @@ type Overview struct {
 		Unattended int `json:"unattended"`
 	} `json:"subscriptions,omitempty,omitzero"`
 
-	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
+	// TapStates the queues of webhook endpoints. Taps count in states
 	TapStates *EventCounts `json:"tapStates,omitempty"`
 
 	// Unused features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications
@@ -3353,17 +3356,6 @@ type Pace struct {
 
 	// Trend of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new
 	Trend string `json:"trend,omitempty,omitzero"`
-}
-
-// PassedOverType Events that a tap acked because it had no handler for their type
-type PassedOverType struct {
-	Consumer string `json:"consumer"`
-
-	// EventType * stands for further types
-	EventType string `json:"eventType"`
-
-	// NeedsRefill the tap has a handler now; jetmesh doctor prints the refill command
-	NeedsRefill bool `json:"needsRefill"`
 }
 
 // PauseAction defines model for PauseAction.
@@ -3620,9 +3612,6 @@ type RunningHandler struct {
 	PastTimeout  bool      `json:"pastTimeout,omitempty,omitzero"`
 	Since        time.Time `json:"since"`
 	Subscription string    `json:"subscription"`
-
-	// Tap the subscription is a tap
-	Tap bool `json:"tap,omitempty,omitzero"`
 }
 
 // Saga defines model for Saga.
@@ -3791,7 +3780,7 @@ type Service struct {
 	States        *EventCounts          `json:"states,omitempty"`
 	Subscriptions []ServiceSubscription `json:"subscriptions"`
 
-	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
+	// TapStates the queues of webhook endpoints. Taps count in states
 	TapStates *EventCounts `json:"tapStates,omitempty"`
 
 	// Withheld the permission that the token has for none of its subscribers; processes is then empty
@@ -3848,7 +3837,7 @@ type ServiceSubscription struct {
 	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
 	Health SubscriptionHealth `json:"health"`
 
-	// Kind owner or tap
+	// Kind owner or queue
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 
@@ -3947,7 +3936,9 @@ type Subscription struct {
 	HoldOnFailure bool `json:"holdOnFailure,omitempty,omitzero"`
 
 	// Hung not in a list
-	Hung []HungHandlers   `json:"hung,omitempty,omitzero"`
+	Hung []HungHandlers `json:"hung,omitempty,omitzero"`
+
+	// Kind a tap is the owner of its copies; a queue is that of a webhook endpoint
 	Kind SubscriptionKind `json:"kind"`
 
 	// Lag events not yet delivered to it, including those that wait for their turn
@@ -3958,11 +3949,8 @@ type Subscription struct {
 	Pace *Pace `json:"pace,omitempty"`
 
 	// Parked of those, waiting for a retry
-	Parked int `json:"parked"`
-
-	// PassedOver not in a list
-	PassedOver []PassedOverType `json:"passedOver,omitempty,omitzero"`
-	Paused     bool             `json:"paused"`
+	Parked int  `json:"parked"`
+	Paused bool `json:"paused"`
 
 	// PausedBy absent unless the pause was set through this API
 	PausedBy    string    `json:"pausedBy,omitempty,omitzero"`
@@ -4002,7 +3990,7 @@ type Subscription struct {
 	Withheld string `json:"withheld,omitempty,omitzero"`
 }
 
-// SubscriptionKind defines model for Subscription.Kind.
+// SubscriptionKind a tap is the owner of its copies; a queue is that of a webhook endpoint
 type SubscriptionKind string
 
 // SubscriptionHealth whether the events of a subscription move, and if not, why. All pages and commands share this verdict
@@ -4018,7 +4006,7 @@ type SubscriptionHealth struct {
 	OldestAt time.Time `json:"oldestAt,omitempty,omitzero"`
 	Retrying int       `json:"retrying"`
 
-	// State The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), altered (its filter), divided (between databases), restored (its database has lost effects), paused, no-process, process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a tap), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy. A subscriber may also be no-owner or catching-up. More states may be added.
+	// State The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), altered (its filter), divided (between databases), restored (its database has lost effects), paused, no-process, process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a webhook endpoint), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy. A subscriber may also be no-owner or catching-up. More states may be added.
 	State string `json:"state"`
 
 	// Waiting messages that are not acked yet
@@ -4351,7 +4339,7 @@ type TraceNode struct {
 	// Matches the record has the id or key that was asked for
 	Matches bool `json:"matches,omitempty,omitzero"`
 
-	// Name the trace id of a request, the type of an event or command, the consumer or tap of a handler
+	// Name the trace id of a request, the type of an event or command, the consumer or webhook endpoint of a handler
 	Name string `json:"name,omitempty,omitzero"`
 
 	// Narrowed of a request: it has other steps too, which are left out. Its state and tookMs are those of the own steps
@@ -4384,7 +4372,7 @@ type TraceNode struct {
 	// State such as pending, handled, retrying, exhausted or replaced. A request has the most urgent state of its steps
 	State string `json:"state,omitempty,omitzero"`
 
-	// Tap a tap. It is listed only if it failed or wrote an event
+	// Tap the step has no row: it is a webhook endpoint that has failed, or a tap of an old release that wrote an event
 	Tap bool `json:"tap,omitempty,omitzero"`
 
 	// TookMs of a handler: its last attempt. Of a request: from its first write to the end of its last step so far

@@ -12,8 +12,8 @@ import (
 const lossFile = "lost"
 
 const (
-	lossText  = "taps have missed the events that waited for them, and the settings of `jetmesh subs set` and pauses without a copy in Postgres have ended"
-	lossSteps = "repeat `jetmesh subs set`, check your pauses in `jetmesh subs ls`, run `jetmesh subs resend` for each tap, " +
+	lossText  = "the settings of `jetmesh subs set` and pauses without a copy in Postgres have ended"
+	lossSteps = "repeat `jetmesh subs set`, check your pauses in `jetmesh subs ls`, " +
 		"and complete any rule or endpoint that `jetmesh rules ls` or `jetmesh webhooks ls` shows as disabled"
 )
 

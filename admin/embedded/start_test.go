@@ -225,13 +225,13 @@ func TestOverviewNamesALostStoreUntilItIsDismissed(t *testing.T) {
 	again := s.prepare("again", embedded.Config{Dir: old.dir})
 	again.ShortenPatience()
 	again.start().awaitActive()
-	for _, step := range []string{"jetmesh rules ls", "jetmesh subs resend", "jetmesh subs set", filepath.Join(old.dir, "lost")} {
+	for _, step := range []string{"jetmesh rules ls", "jetmesh subs set", filepath.Join(old.dir, "lost")} {
 		again.awaitOverview(step, true)
 	}
 	if err := os.Remove(filepath.Join(old.dir, "lost")); err != nil {
 		t.Fatal(err)
 	}
-	again.awaitOverview("jetmesh subs resend", false)
+	again.awaitOverview("jetmesh subs set", false)
 }
 
 func TestOlderCopyOfTheFolderIsALostStore(t *testing.T) {

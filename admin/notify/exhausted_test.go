@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -70,7 +73,7 @@ func TestProgramsAreNotifiedOfEachGiveUp(t *testing.T) {
 	}
 }
 
-func TestDiscardingATapsDeadLettersEndsItsIncident(t *testing.T) {
+func TestExhaustedCopiesOfATapAreOneIncident(t *testing.T) {
 	t.Parallel()
 	env, ctx := meshtest.New(t), t.Context()
 	m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
@@ -82,14 +85,22 @@ func TestDiscardingATapsDeadLettersEndsItsIncident(t *testing.T) {
 		return err == nil && len(list) == 1
 	})
 	env.Relay(outbox.RelayConfig{})
-	env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
+	var copies []string
+	for _, w := range env.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
+		copies = append(copies, taps.CopyID(uuid.MustParse(w.Row.ID), "audit-on-orders").String())
+	}
 	meshtest.Await(t, "two dead letters", func() bool { return must(m.DeadLetterDepths(ctx))["audit"] == 2 })
+	for _, id := range copies {
+		env.AwaitStatus(id, outbox.StatusFailed)
+	}
 	n, _ := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
 	create(t, n, notify.Rule{Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
-	awaitAlert(t, n, c, hook, "2 events exhausted in audit")
+	awaitAlert(t, n, c, hook, "2 events exhausted in audit-on-orders")
 
-	must(0, errors.Join(m.DiscardDeadLetter(ctx, 1), m.DiscardDeadLetter(ctx, 2)))
-	awaitAlert(t, n, c, hook, "Resolved: audit has no exhausted events")
+	for _, id := range copies {
+		must(outbox.Operator{DB: env.Pool, Mesh: m}.Skip(ctx, id, outbox.Action{By: "ann"}))
+	}
+	awaitAlert(t, n, c, hook, "Resolved: audit-on-orders has no exhausted events")
 	env.Write(meshtest.Event("orders"))
-	awaitAlert(t, n, c, hook, "1 event exhausted in audit")
+	awaitAlert(t, n, c, hook, "1 event exhausted in audit-on-orders")
 }

@@ -118,3 +118,12 @@ func TestFirstFailuresLeaveRoomForGiveUps(t *testing.T) {
 		}
 	}
 }
+
+func TestRuleForASubscriberCoversItsListeners(t *testing.T) {
+	r := Rule{Enabled: true, Source: SourceAll, Consumer: "orders"}
+	for consumer, want := range map[string]bool{"orders": true, "stats-on-orders": true, "webhook-router-on-orders": true, "stats-on-mail": false, "reorders": false} {
+		if r.matches(&Notification{Consumer: consumer}) != want || r.selects(&problem{Consumers: []string{consumer}}) != want {
+			t.Errorf("the rule covers %s: want %v", consumer, want)
+		}
+	}
+}

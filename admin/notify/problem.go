@@ -34,7 +34,7 @@ func (p *problem) needsPerson() bool { return !p.Early && !p.stale }
 func (p *problem) causeID() string { return digest(p.Key, p.ID)[:10] }
 
 func (r *Rule) selects(p *problem) bool {
-	return (r.Consumer == "" || slices.Contains(p.Consumers, r.Consumer)) && (r.Type == "" || r.Type == p.Type)
+	return (r.Consumer == "" || slices.ContainsFunc(p.Consumers, r.watches)) && (r.Type == "" || r.Type == p.Type)
 }
 
 // An alertWording holds the alert titles for one source. In openTitle, %[1]s is a name and %[2]s a count of units.

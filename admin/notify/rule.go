@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 )
@@ -81,7 +82,10 @@ func (r *Rule) normalize() error {
 
 func (r *Rule) covers(source string) bool { return r.Source == source || r.Source == SourceAll }
 
+// watches reports whether a consumer is the rule's, or that of a tap or a webhook router on it.
+func (r *Rule) watches(consumer string) bool { return taps.IsSourceOrOn(consumer, r.Consumer) }
+
 // matches reports whether the rule is enabled and selects the notification.
 func (r *Rule) matches(n *Notification) bool {
-	return r.Enabled && r.covers(n.Source) && (r.Consumer == "" || r.Consumer == n.Consumer) && (r.Type == "" || r.Type == n.Type)
+	return r.Enabled && r.covers(n.Source) && (r.Consumer == "" || r.watches(n.Consumer)) && (r.Type == "" || r.Type == n.Type)
 }

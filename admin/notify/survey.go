@@ -131,8 +131,8 @@ func (s *survey) link(filter url.Values, path ...string) string {
 	return consoleurl.Page(s.cfg.ConsoleURL, filter, path...)
 }
 
-// eventProblems finds failed events in the outboxes' findings. For taps, and for outboxes that no notifier reads, it
-// uses the failure records.
+// eventProblems finds failed events in the outboxes' findings. For webhook endpoints, and for outboxes that no
+// notifier reads, it uses the failure records.
 func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 	found := s.outboxProblems(SourceDispatchFailed)
 	var covered []string
@@ -174,8 +174,6 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 			if g.ErrorCode == webhook.CodeTransform {
 				p.Advice = "correct the endpoint's transformation, then replay the events in the console."
 			}
-		} else if s.cfg.Failures.IsTap(g.Subscription) {
-			p.Key, p.Name = g.Subscription, g.Subscription
 		}
 		found.problems = append(found.problems, p)
 	}

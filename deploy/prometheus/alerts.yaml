@@ -146,14 +146,14 @@ groups:
           summary: 'Events of {{ $labels.subscription }} keep failing, and are retried until its RetryFor ends. Fix the cause that `jetmesh overview` shows.'
           runbook_url: docs/operating/runbook.md#failed-events
 
-      # Dead letters of owners are counted by the alert above, as failed events.
+      # Dead letters of subscribers, taps included, are counted above as exhausted events. Those of queues have no rows.
       - alert: JetmeshDeadLetters
-        expr: max by (cluster, namespace, subscription) (jetmesh_durable_dead_letters{kind="tap"}) > 0
+        expr: max by (cluster, namespace, subscription) (jetmesh_durable_dead_letters{kind="queue"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: 'Dead letters of tap {{ $labels.subscription }}: {{ $value }}. Fix the cause, then replay or discard them: `jetmesh dead ls --subscription {{ $labels.subscription }}`.'
+          summary: 'Dead letters of webhook endpoints: {{ $value }}. Fix the cause, then replay or discard them: `jetmesh dead ls`.'
           runbook_url: docs/operating/runbook.md#failed-events
 
       - alert: JetmeshCommandsExhausted

@@ -23,9 +23,9 @@ tests:
       - {series: 'jetmesh_durable_pending_messages{job="orders", schema="mesh", subscription="quiet", kind="owner"}', values: '0x240'}
       - {series: 'jetmesh_durable_ack_pending_messages{job="orders", schema="mesh", subscription="quiet", kind="owner"}', values: '0x240'}
       # A disabled endpoint rests.
-      - {series: 'jetmesh_durable_idle_seconds{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x59 9999x59 0x120'}
-      - {series: 'jetmesh_durable_pending_messages{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x59 99999x59 0x120'}
-      - {series: 'jetmesh_durable_ack_pending_messages{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x240'}
+      - {series: 'jetmesh_durable_idle_seconds{job="orders", schema="mesh", subscription="hook_1", kind="owner"}', values: '0x59 9999x59 0x120'}
+      - {series: 'jetmesh_durable_pending_messages{job="orders", schema="mesh", subscription="hook_1", kind="owner"}', values: '0x59 99999x59 0x120'}
+      - {series: 'jetmesh_durable_ack_pending_messages{job="orders", schema="mesh", subscription="hook_1", kind="owner"}', values: '0x240'}
       - {series: 'jetmesh_webhook_endpoint_disabled{job="hooks", subscription="hook_1", endpoint="default"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_webhook_queue_oldest_age_seconds{job="admin", subscription="hook_1"}', values: '0x59 9999x59 0x120'}
       - {series: 'jetmesh_webhook_queue_oldest_age_seconds{job="admin", subscription="hook_2"}', values: '1800x59 1801x59 0x120'}
@@ -35,7 +35,7 @@ tests:
       - {series: 'jetmesh_stream_fill_ratio{job="orders", schema="mesh", stream="MESH_AUDIT", discard="old"}', values: '1x240'}
       - {series: 'jetmesh_outbox_exhausted_events{job="orders", schema="mesh"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_durable_dead_letters{job="orders", schema="mesh", subscription="slow", kind="owner"}', values: '5x240'}
-      - {series: 'jetmesh_durable_dead_letters{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x59 1x59 0x120'}
+      - {series: 'jetmesh_durable_dead_letters{job="orders", schema="mesh", subscription="(queues)", kind="queue"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_overtime_failures_total{job="orders", subscription="slow"}', values: '0x59 1+1x59 60x120'}
       - {series: 'jetmesh_exhausted_commands{job="admin"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="dead"}', values: '0x59 1x59 0x120'}
@@ -64,7 +64,7 @@ tests:
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="critical", alertname="JetmeshStreamFull", stream="MESH_EVENTS"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshEventsExhausted", job="orders", schema="mesh"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshEventsKeepFailing", subscription="slow"}'}
-          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshDeadLetters", subscription="hook_1"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshDeadLetters", subscription="(queues)"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshCommandsExhausted"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasDead", job="checkout"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshCommandsKeepFailing"}'}

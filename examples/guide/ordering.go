@@ -24,17 +24,3 @@ func OrderView(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 	placed.HoldOnFailure = true
 	return []mesh.Subscription{placed, paid}
 }
-
-func PayOrder(ctx context.Context, box outbox.Client[pgx.Tx], id string) error {
-	return box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		o := Order{ID: id}
-		// The update locks the order's row until the commit.
-		err := tx.QueryRow(ctx, `update orders set status = 'paid' where id = $1
-			returning customer, cents`, id).Scan(&o.Customer, &o.Cents)
-		if err != nil {
-			return err
-		}
-		_, err = box.Publish(ctx, tx, OrderPaid.New(id, o))
-		return err
-	})
-}

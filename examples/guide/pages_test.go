@@ -115,7 +115,10 @@ func TestShippingWaitsForThePaymentWithoutAnAttempt(t *testing.T) {
 func TestViewGetsBothTypesInOrder(t *testing.T) {
 	s := newShop(t)
 	s.check(PlaceOrder(t.Context(), s.box, order))
-	s.check(PayOrder(t.Context(), s.box, order.ID))
+	s.check(s.box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := s.box.Publish(ctx, tx, OrderPaid.New(order.ID, order))
+		return err
+	}))
 	s.Handle(OrderView(s.box)...)
 	s.Settle()
 	s.want(`select status from order_view`, "paid")

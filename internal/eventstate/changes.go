@@ -36,7 +36,7 @@ var changes = []change{
 	// Sending
 	{anyOf{unsent, lost}, anyOf{sent}, same, "the relay has sent the event (markPublishedRows)"},
 	{anyOf{retryInRow}, anyOf{retryInStream}, same, "the relay has sent the retry (markPublishedRows)"},
-	{anyOf{unsent, lost, retryInRow}, anyOf{unowned}, same, "the relay has sent the event to taps only (markPublishedRows)"},
+	{anyOf{unsent, lost, retryInRow}, anyOf{unowned}, same, "the relay settles an event that has no owner (settleUnownedRows)"},
 	{anyOf{unsent, held, retryInRow}, anyOf{skipped}, same, "the relay finds that another outbox has sent the action (skipDuplicate)"},
 
 	// Outcomes. One may arrive before the row records the send, or the decision that began its generation.

@@ -16,7 +16,7 @@ const (
 	retryInRow    Stage = "retry in row"    // the relay sends a new message
 	exhausted     Stage = "exhausted"
 	skipped       Stage = "skipped"
-	unowned       Stage = "unowned" // sent to taps only
+	unowned       Stage = "unowned" // settled without a message
 	handled       Stage = "handled"
 )
 

@@ -43,7 +43,7 @@ func TestEventsBeyondAFullQueueCountAsWaiting(t *testing.T) {
 
 	gaps, err := f.Gaps(t.Context())
 	if err == nil {
-		err = f.AdvanceGap(t.Context(), testQueue, gaps[testQueue][0], 3, false)
+		_, err = f.AdvanceGap(t.Context(), testQueue, gaps[testQueue][0], 3, false)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
 
@@ -46,17 +48,43 @@ func (r *Runner) readFirst(ctx context.Context, name string, from uint64) (*even
 
 // prefetch is like readFirst, and also checks for a failure record. It ignores errors: the delivery repeats any read
 // that failed here.
-func (r *Runner) prefetch(ctx context.Context, name string, from uint64) *eventCopy {
+func (r *Runner) prefetch(ctx context.Context, name string, from uint64, records *recordProbe) *eventCopy {
 	if r.prefetchRequests.Acquire(ctx, 1) != nil {
 		return nil
 	}
 	defer r.prefetchRequests.Release(1)
 	c, _ := r.readFirst(ctx, name, from)
-	if c != nil && c.malformed == nil {
-		rec, revision, err := r.m.Record(ctx, name, c.event.ID)
-		c.unrecorded = err == nil && rec == nil && revision == 0
+	if c == nil || c.malformed != nil {
+		return c
 	}
+	lacks := func(eventID string) bool {
+		_, revision, _, err := meshaccess.Engine(r.m).Ledger.Get(ctx, name+"."+eventID)
+		return err == nil && revision == 0
+	}
+	c.unrecorded = records.findsNone(func() bool { return lacks("*") }) || lacks(c.event.ID)
 	return c
+}
+
+// A recordProbe asks whether a queue has any failure record. Most have none, so one request answers for many events.
+type recordProbe struct {
+	mu      slowlock.Mutex
+	askedAt time.Time
+	none    bool
+}
+
+// probeRest is how long a queue with failure records is not probed again.
+const probeRest = 10 * time.Second
+
+// findsNone reports whether the queue had no record at some time after the call began. Concurrent calls share a request.
+func (p *recordProbe) findsNone(ask func() bool) bool {
+	called := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.askedAt.After(called) && (p.none || time.Since(p.askedAt) > probeRest) {
+		p.askedAt = time.Now()
+		p.none = ask()
+	}
+	return p.none
 }
 
 var errLeaderBehind = errors.New("the leader of the stream does not show the message yet")

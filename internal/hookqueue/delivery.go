@@ -29,7 +29,7 @@ type Handler struct {
 func (r *Runner) deliver(accepting, ctx context.Context, queue string, h *Handler, c *eventCopy) sibling.QueueResult {
 	held := &heldCopy{r, queue, h, c, accepting.Done()}
 	q := &sibling.Queued{
-		Queue: queue, MaxRetries: h.MaxRetries, Malformed: c.malformed, Seq: c.msg.Sequence, Unrecorded: c.unrecorded,
+		Queue: queue, MaxRetries: h.MaxRetries, Malformed: c.malformed, Seq: c.msg.Sequence, Unrecorded: c.unrecorded, Ordered: h.Ordered,
 		Stopping: accepting.Done(), Persist: r.persist, Log: r.log, MayStart: held.mayStart, Held: held,
 	}
 	result, err := meshaccess.Engine(r.m).Pool.HandleQueued(ctx, q, c.event, meshaccess.Private.Handler(h.Handle), h.Backoff)

@@ -18,6 +18,7 @@ type Gap struct {
 	Until    time.Time `json:"until"`
 	Lost     bool      `json:"lost,omitempty"`     // the queue has refused none of its events
 	Holds    bool      `json:"holds,omitempty"`    // the queue is ordered, and takes no later event of this origin until the gap is refilled
+	Repeat   bool      `json:"repeat,omitempty"`   // the ordered queue lacks nothing, but may have got an event again behind newer ones
 	Start    int64     `json:"start,omitempty"`    // rows up to this seq are not in the period; 0 if unknown
 	After    int64     `json:"after,omitempty"`    // rows up to this seq are already refilled
 	Refusals int       `json:"refusals,omitempty"` // refills rejected because the queue was full
@@ -25,7 +26,7 @@ type Gap struct {
 }
 
 func (g Gap) sameOrigin(o Gap) bool {
-	return g.Consumer == o.Consumer && g.Source == o.Source
+	return g.Consumer == o.Consumer && g.Source == o.Source && g.Repeat == o.Repeat
 }
 
 func (g Gap) covers(o Gap) bool {
@@ -56,14 +57,13 @@ const maxOverflowGaps = 50
 func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) error {
 	_, err := kv.Change(ctx, s.floors, floors.QueueGaps.Key(name), func(gaps *[]Gap, _ bool) bool {
 		for i, old := range slices.Backward(*gaps) {
-			if !old.sameOrigin(g) {
+			if !old.sameOrigin(g) || old.Holds != g.Holds && !g.Lost { // a gap that holds events must not reach into the future
 				continue
 			}
 			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxOverflowGaps {
 				old.After = 0
 				old.Start = min(old.Start, g.Start)
 				old.Lost = old.Lost && g.Lost
-				old.Holds = old.Holds || g.Holds
 				if g.Since.Before(old.Since) {
 					old.Since = g.Since
 				}
@@ -85,7 +85,7 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 func (s Store) countInGap(ctx context.Context, o overflowKey, events int) error {
 	_, err := kv.Change(ctx, s.floors, floors.QueueGaps.Key(o.queue), func(gaps *[]Gap, _ bool) bool {
 		for i, g := range slices.Backward(*gaps) {
-			if g.Consumer == o.consumer && g.Source == o.source {
+			if g.sameOrigin(Gap{Consumer: o.consumer, Source: o.source}) {
 				(*gaps)[i].Events += events
 				return true
 			}
@@ -96,31 +96,48 @@ func (s Store) countInGap(ctx context.Context, o overflowKey, events int) error 
 }
 
 // AdvanceGap records the progress of a refill: up to row g.After, or the whole gap if done. Events that were added to
-// the gap in the meantime remain to be refilled.
-func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int, done bool) error {
-	_, err := kv.Change(ctx, s.floors, floors.QueueGaps.Key(name), func(gaps *[]Gap, _ bool) bool {
+// the gap in the meantime remain to be refilled. If g holds events, rest is what is left of it, or zero.
+func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int, done bool) (rest Gap, err error) {
+	_, err = kv.Change(ctx, s.floors, floors.QueueGaps.Key(name), func(gaps *[]Gap, _ bool) bool {
+		rest = Gap{}
 		i := slices.IndexFunc(*gaps, func(old Gap) bool { return old.covers(g) && old.Since.Equal(g.Since) })
 		if i < 0 {
 			return false
 		}
-		rest, added := g, (*gaps)[i]
-		extended := added.Until.After(g.Until)
-		if !extended {
-			rest.Events = added.Events
+		if !g.Holds {
+			*gaps = slices.Replace(*gaps, i, i+1, advance((*gaps)[i], g, refilled, done)...)
+			return true
 		}
-		rest.Events = max(rest.Events-refilled, 0)
-		var left []Gap
-		if !done {
-			left = append(left, rest)
+		left := advanceHold((*gaps)[i], g, refilled, done)
+		if len(left) > 0 {
+			rest = left[0]
 		}
-		if extended {
-			added.Since = g.Until
-			added.After = 0
-			added.Events = max(added.Events-g.Events, 0)
-			left = append(left, added)
+		if done { // the queue's other gaps get their turn
+			*gaps = append(slices.Delete(*gaps, i, i+1), left...)
+		} else {
+			(*gaps)[i] = rest
 		}
-		*gaps = slices.Replace(*gaps, i, i+1, left...)
 		return true
 	})
-	return err
+	return rest, err
+}
+
+// advance returns what a refill of g leaves of a stored gap.
+func advance(stored, g Gap, refilled int, done bool) (left []Gap) {
+	rest, added := g, stored
+	extended := added.Until.After(g.Until)
+	if !extended {
+		rest.Events = added.Events
+	}
+	rest.Events = max(rest.Events-refilled, 0)
+	if !done {
+		left = append(left, rest)
+	}
+	if extended {
+		added.Since = g.Until
+		added.After = 0
+		added.Events = max(added.Events-g.Events, 0)
+		left = append(left, added)
+	}
+	return left
 }

@@ -17,6 +17,7 @@ type readAhead struct {
 	entries   map[uint64]*prefetchEntry // reads that have started, by requested sequence
 	bytes     int64
 	expiredAt time.Time
+	records   recordProbe
 
 	recent  float64 // count of events taken, decaying exponentially since takenAt
 	takenAt time.Time
@@ -100,7 +101,7 @@ func (a *readAhead) plan(ctx context.Context, list []position) {
 		}
 		go func() { // readAhead.close waits for this goroutine
 			defer close(e.done)
-			e.copy = a.r.prefetch(ctx, a.queue, p.seq)
+			e.copy = a.r.prefetch(ctx, a.queue, p.seq, &a.records)
 			e.readAt = time.Now()
 		}()
 	}

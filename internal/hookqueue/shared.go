@@ -10,8 +10,8 @@ import (
 // SharedGapKey begins the keys of [SharedGap] in the bucket mesh-admin: refill.<outbox>.<digest>.
 const SharedGapKey = "refill."
 
-// A SharedGap is a period of an endpoint's events that one outbox has yet to resend. A tap's own gap does not say which
-// outboxes wrote the events, and the first refill closes it. So the admin server that finds it stores one for each other.
+// A SharedGap is a period of an endpoint's or a router's events that one outbox has yet to resend. Only release 0.8 has
+// stored them. That outbox's admin server turns each into a [Gap].
 type SharedGap struct {
 	Subscription string `json:"subscription"`
 	Gap          Gap    `json:"gap"`

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
@@ -20,14 +19,15 @@ import (
 // A Writer stores events in queues. If a queue is full, the Writer records a [Gap] instead, so that an unreachable
 // endpoint does not delay the others. It is safe for concurrent use.
 type Writer struct {
-	store  Store
-	expect func(queue, msgID string, e mesh.Event) // see [Runner.Writer]
-	gapMu  slowlock.Mutex                          // serializes gap writes, so that one write covers the events that waited for the lock
+	store   Store
+	expect  func(queue, msgID string, e mesh.Event) // see [Runner.Writer]
+	gapMu   slowlock.Mutex                          // serializes gap writes, so that one write covers the events that waited for the lock
+	repeats map[overflowKey]time.Time               // when NoteRepeat last stored a gap; gapMu guards it
 
 	mu          sync.Mutex
-	full        map[string][]Gap     // periods of overflow by queue; kept until the queue is half empty
-	unheld      map[overflowKey]bool // no gap holds their events; replaced whenever that may have changed
-	depths      Depths
+	full        map[string][]Gap             // periods of overflow by queue; kept until the queue is half empty
+	unheld      map[overflowKey]bool         // no gap holds their events
+	holding     map[overflowKey]*holdRequest // the latest that is not done
 	refreshedAt time.Time
 	uncounted   map[overflowKey]int // overflowed events not yet counted in their Gap
 	marked      map[string]bool     // the outboxes that markSender has marked
@@ -38,42 +38,40 @@ type overflowKey struct{ queue, consumer, source string }
 
 // NewWriter returns a Writer. The mesh's NATS user needs the webhook role.
 func NewWriter(m *mesh.Mesh) *Writer {
-	return &Writer{store: Of(m), expect: func(string, string, mesh.Event) {}, full: map[string][]Gap{}, unheld: map[overflowKey]bool{}, uncounted: map[overflowKey]int{}, marked: map[string]bool{}}
+	return &Writer{
+		store: Of(m), expect: func(string, string, mesh.Event) {}, full: map[string][]Gap{}, unheld: map[overflowKey]bool{},
+		holding: map[overflowKey]*holdRequest{}, uncounted: map[overflowKey]int{}, marked: map[string]bool{}, repeats: map[overflowKey]time.Time{},
+	}
 }
 
 const (
 	refreshInterval   = 2 * time.Second
-	overflowLookahead = 2 * time.Second  // a Gap extends this far past its event, so that later overflow needs no write
-	closingTime       = 15 * time.Second // a refill that is this close to the present may make the router wait
+	overflowLookahead = 2 * time.Second // a Gap extends this far past its event, so that later overflow needs no write
 )
-
-// ErrGapCloses means that an event of an ordered queue must be written again in a moment. A gap that took every new event
-// would never close.
-var ErrGapCloses = errors.New("mesh: an ordered webhook endpoint gets the last events of a refill first")
 
 // Write stores a copy of an event in the named queue. It records a gap instead if the queue is full, or if it is ordered
 // and has yet to get the events that found it full. The event was first published between since and until.
-func (w *Writer) Write(ctx context.Context, name string, ordered bool, e mesh.Event, since, until time.Time) (err error) {
+func (w *Writer) Write(ctx context.Context, name string, ordered bool, e mesh.Event, since, until time.Time) error {
 	w.refreshFullQueues(ctx)
 	w.markSender(e.Source)
-	g := Gap{Consumer: e.Consumer, Source: e.Source, Since: since, Until: until, Holds: ordered}
-	_, full := w.gapsOf(name)
-	held := false
-	if ordered && !full {
-		if held, err = w.joinGap(ctx, name, g); err != nil {
-			return err
+	g := Gap{Consumer: e.Consumer, Source: e.Source, Since: since, Until: until}
+	if _, full := w.gapsOf(name); !full {
+		if ordered {
+			if held, err := w.hold(ctx, name, g, false); held || err != nil {
+				return err
+			}
 		}
-	}
-	if !full && !held {
 		w.expect(name, wire.QueuedID(e.ID, name, ""), e)
 		if err := w.store.Enqueue(ctx, name, e, ""); !errors.Is(err, ErrFull) {
 			return err
 		}
 	}
-	if !held {
-		if err := w.ensureGap(ctx, name, g); err != nil {
-			return err
-		}
+	if ordered {
+		_, err := w.hold(ctx, name, g, true)
+		return err
+	}
+	if err := w.ensureGap(ctx, name, g); err != nil {
+		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -81,33 +79,21 @@ func (w *Writer) Write(ctx context.Context, name string, ordered bool, e mesh.Ev
 	return nil
 }
 
-// joinGap adds an event's period g to the stored gaps, if one of them holds the later events.
-func (w *Writer) joinGap(ctx context.Context, name string, g Gap) (held bool, err error) {
-	key := overflowKey{name, g.Consumer, g.Source}
-	w.mu.Lock()
-	unheld, known, halfEmpty := w.unheld, w.unheld[key], w.depths.Waiting[name] <= w.depths.Limit/2
-	w.mu.Unlock()
-	if known {
-		return false, nil
+// NoteRepeat follows the [Writer.Write] of an event that its relay has sent again. An ordered queue may have had later
+// events already, so a gap makes the refill end on the newest.
+func (w *Writer) NoteRepeat(ctx context.Context, name string, e mesh.Event) error {
+	key, written := overflowKey{name, e.Consumer, e.Source}, w.store.m.Now()
+	w.gapMu.Lock()
+	defer w.gapMu.Unlock()
+	if w.repeats[key].After(written) {
+		return nil
 	}
-	var gaps []Gap
-	if _, _, err := w.store.floors.Load(ctx, floors.QueueGaps.Key(name), &gaps); err != nil {
-		return false, err
+	now := w.store.m.Now()
+	if err := w.store.addGap(ctx, name, Gap{Consumer: e.Consumer, Source: e.Source, Since: now, Until: now, Lost: true, Repeat: true}, true); err != nil {
+		return err
 	}
-	gaps = slices.DeleteFunc(gaps, func(old Gap) bool { return !old.Holds || !old.sameOrigin(g) })
-	switch {
-	case len(gaps) == 0:
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		unheld[key] = true
-		return false, nil
-	case slices.ContainsFunc(gaps, func(old Gap) bool { return old.covers(g) }):
-		return true, nil
-	case halfEmpty && w.store.m.Now().Sub(gaps[0].Since) < closingTime:
-		return true, ErrGapCloses
-	}
-	g.Until = g.Until.Add(overflowLookahead)
-	return true, w.store.addGap(ctx, name, g, true)
+	w.repeats[key] = now
+	return nil
 }
 
 // markSender tells the admin servers that the queues get an outbox's events. They keep that in Postgres, so that a loss
@@ -154,13 +140,16 @@ func (w *Writer) ensureGap(ctx context.Context, name string, g Gap) error {
 		return err
 	}
 	if len(stored) == 0 {
-		w.store.m.Logger().Warn().Str("subscription", name).Msg("the queue of a webhook endpoint is full: further events are refilled from the outbox later")
+		w.store.logFull(name)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.unheld = map[overflowKey]bool{}
 	w.full[name] = append(slices.DeleteFunc(slices.Clone(stored), g.sameOrigin), g)
 	return nil
+}
+
+func (s Store) logFull(name string) {
+	s.m.Logger().Warn().Str("subscription", name).Msg("the queue of a webhook endpoint is full: further events are refilled from the outbox later")
 }
 
 func (w *Writer) gapsOf(name string) (stored []Gap, full bool) {
@@ -176,7 +165,7 @@ func (w *Writer) refreshFullQueues(ctx context.Context) {
 	due := time.Since(w.refreshedAt) >= refreshInterval
 	if due {
 		w.refreshedAt = time.Now()
-		w.unheld = map[overflowKey]bool{} // another process may have run the router
+		clear(w.unheld) // another process may have run the router
 	}
 	w.mu.Unlock()
 	if !due {
@@ -190,7 +179,6 @@ func (w *Writer) refreshFullQueues(ctx context.Context) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.depths = depths
 	maps.DeleteFunc(w.full, func(name string, _ []Gap) bool { return depths.Waiting[name] <= depths.Limit/2 })
 	for name, n := range depths.Waiting {
 		if _, known := w.full[name]; !known && n >= depths.Limit {

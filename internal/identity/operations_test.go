@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -48,7 +49,7 @@ func operations(ctx context.Context, o outbox.Operator, id string) []operation {
 		{"Replace", true, func() error { return errorOf(o.Replace(ctx, id, outbox.Edit{Payload: []byte(`{}`)}, a)) }},
 		{"GiveUp", true, func() error { return errorOf(o.GiveUp(ctx, outbox.Unwanted{Consumer: "orders"}, a)) }},
 		{"Move", true, func() error { return errorOf(o.Move(ctx, move, outbox.MoveOptions{NoInbox: true})) }},
-		{"Redeliver", false, func() error { return o.Redeliver(ctx, "search", id, a) }},
+		{"Redeliver", false, func() error { return o.Redeliver(ctx, "hook_1", id, a) }},
 		{"Refill", false, func() error { return errorOf(o.Refill(ctx, "orders", "orders", from, to, outbox.RefillOptions{})) }},
 		{"ReplayDead", false, func() error { return errorOf(o.ReplayDead(ctx, 1, a)) }},
 		{"SetRetention", false, func() error { return top.SetRetention(ctx, "order.paid", topics.Forever) }},
@@ -84,14 +85,16 @@ func TestEveryOperationIsListed(t *testing.T) {
 func copiedOutbox(t *testing.T) (original, copied outbox.Operator, id string) {
 	env := meshtest.New(t)
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	returning := func(err error) mesh.Subscription {
-		return mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return err })
-	}
-	_, stopHandlers := env.Handle(returning(mesh.Permanent(errors.New("broken"))), mesh.Tap("search", returning(nil)))
+	_, stopHandlers := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("broken"))
+	}))
 	id = env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed).ID
 	stopHandlers()
 	stopRelay()
 	m := env.NewMesh()
+	if err := hookqueue.Of(m).Register(t.Context(), "hook_1", []string{"orders"}); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := (topics.Operator{Mesh: m}).Subscribe(t.Context(), "flow-order", "order.paid", mesh.FromNow); err != nil {
 		t.Fatal(err)
 	}

@@ -39,12 +39,14 @@ func (v *Vanished) listRequests(ctx context.Context, db database, all receivers)
 			settledFrom[flow] = min(number, cmp.Or(settledFrom[flow], number))
 		}
 	}
+	reminded := map[string]bool{} // an undo has a further message for each tap
 	for _, e := range v.requests {
 		flow, number := stepOf(e)
 		if from, undoes := settledFrom[flow]; e.WrittenAgain || undoes && number >= from {
 			continue
 		}
-		if isUndo(e) && flowstate.IsConsumer(e.event.Headers[flowstate.HeaderReplyTo]) {
+		if isUndo(e) && flowstate.IsConsumer(e.event.Headers[flowstate.HeaderReplyTo]) && !reminded[e.EventID] {
+			reminded[e.EventID] = true
 			v.reminders = append(v.reminders, reminderOf(e))
 		}
 		v.list(e, all[e.Consumer])

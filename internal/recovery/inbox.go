@@ -31,7 +31,7 @@ func (s *survey) readInbox(ctx context.Context, all marks.Losses, opts Options) 
 		}
 		// A process that is killed at once has told NATS nothing of its work.
 		var newer bool
-		args := []any{l.Subscription, l.Consumer, s.op.Mesh.Now().Sub(l.Until).Seconds()}
+		args := []any{l.Subscription, l.NoteConsumer(), s.op.Mesh.Now().Sub(l.Until).Seconds()}
 		if err := s.keeper.DB.QueryRow(ctx, selectNewerNote, args, &newer); err != nil {
 			return fmt.Errorf("read the inbox: %w", err)
 		}

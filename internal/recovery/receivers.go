@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -54,7 +55,7 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 			continue
 		}
 		for _, consumer := range sub.Consumers {
-			reader := marks.Reader{Subscription: sub.Name, Consumer: consumer, Tap: sub.Kind == mesh.KindTap}
+			reader := marks.Reader{Subscription: sub.Name, Consumer: consumer}
 			r := receiver{name: sub.Name, delivered: sub.Durable.Delivered, loss: losses.Find(reader.Key())}
 			if consumer == command.BridgeConsumer { // a command's id comes from its key
 				r.transactional = map[string]bool{mesh.AnyType: true}
@@ -76,7 +77,7 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 		for _, consumer := range e.Consumers {
 			reader := name
 			if e.Queued() {
-				reader = endpoints.RouterOf(consumer)
+				reader, consumer = endpoints.RouterOf(consumer), taps.RouterConsumer(consumer)
 			}
 			all[consumer] = append(all[consumer], receiver{name: name, delivered: delivered[reader], endpoint: e})
 		}
@@ -93,7 +94,7 @@ func (r *receiver) title() string {
 
 // gets reports whether a message of the receiver's consumer is meant for it.
 func (r *receiver) gets(e *VanishedEvent) bool {
-	return r.endpoint == nil || r.endpoint.Wants(e.event) && (r.endpoint.Owner || !r.endpoint.CreatedAt.After(e.SentAt))
+	return r.endpoint == nil || r.endpoint.Wants(taps.Original(e.event)) && (r.endpoint.Owner || !r.endpoint.CreatedAt.After(e.SentAt))
 }
 
 // mayLack reports whether the receiver's database may have lost a vanished event's effect, or its repair may have skipped

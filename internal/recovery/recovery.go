@@ -251,12 +251,22 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 		return nil, fmt.Errorf("read the inbox: %w", err)
 	}
 	now := s.op.Mesh.Now().UTC()
+	all, err := meshaccess.Engine(s.op.Mesh).Registry.Taps(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range noted { // a tap's notes name its source
+		for _, own := range all.Of(r.Consumer) {
+			if tap := (marks.Reader{Subscription: r.Subscription, Consumer: own, NotedFor: r.Consumer, Types: r.Types}); s.subscriptionOf(&tap) != nil {
+				noted[i].Reader = tap
+			}
+		}
+	}
 	for _, r := range slices.Concat(s.mark.Readers, noted) {
 		sub := s.subscriptionOf(&r.Reader)
 		if sub == nil {
 			continue
 		}
-		r.Tap = sub.Kind == mesh.KindTap
 		l := &marks.Loss{
 			Reader: r.Reader, Period: marks.Period{Since: since, Until: now, NoticedAt: now},
 			Database: s.mark.Database, OwnSources: s.mark.Sources, Parts: map[string]*marks.Part{}, Returned: true, Keyless: r.Keyless,
@@ -354,7 +364,7 @@ func (s *survey) copyRenamedNotes(ctx context.Context, all *marks.Losses) error 
 			continue
 		}
 		for _, former := range l.FormerNames {
-			if err := outboxaccess.Private.CopyNotes(ctx, s.op, former, l.Subscription, l.Consumer); err != nil {
+			if err := outboxaccess.Private.CopyNotes(ctx, s.op, former, l.Subscription, l.NoteConsumer()); err != nil {
 				return err
 			}
 		}

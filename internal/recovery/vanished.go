@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/tenant"
@@ -57,10 +58,10 @@ type Vanished struct {
 	doneFlows int             // that the reminders come too late for
 }
 
-// A VanishedEvent is one message. A published event has one for each subscriber.
+// A VanishedEvent is one message. A published event has one for each subscriber, and each tap has one of its own.
 type VanishedEvent struct {
 	ID            string    `json:"id"`      // the publisher's id of a published event
-	EventID       string    `json:"eventId"` // the id of this message, which an endpoint has got as Webhook-Id
+	EventID       string    `json:"eventId"` // the id that handlers have got, and that an endpoint has got as Webhook-Id
 	SentAt        time.Time `json:"sentAt"`
 	Type          string    `json:"type"`
 	AggregateType string    `json:"aggregateType"`
@@ -90,10 +91,11 @@ func (v *Vanished) RepeatsUnrecognised() bool { return v.unrecognised }
 // purged those. A scheduled event that went back to waiting has not vanished.
 const selectVanished = `
 select array(
-	select m.n - 1 from unnest($1::text[]::uuid[], $2::text[]::uuid[], $3::text[], $4::text[], $5::timestamptz[]) with ordinality m (row_id, id, consumer, type, sent_at, n)
-	where coalesce((select true from {{schema}}.outbox where id = m.row_id), (select true from {{schema}}.scheduled where id = m.id),
+	select m.n - 1 from unnest($1::text[]::uuid[], $2::text[]::uuid[], $3::text[], $4::text[], $5::timestamptz[], $6::bool[])
+		with ordinality m (row_id, id, consumer, type, sent_at, published, n)
+	where coalesce((select true from {{schema}}.outbox where id in (m.row_id, m.id) limit 1), (select true from {{schema}}.scheduled where id = m.id),
 		(select true from {{schema}}.topic_event where id = m.id), (select true from {{schema}}.topic_scheduled where id = m.id),
-		m.sent_at <= case when m.id = m.row_id then (select (purged_written ->> m.consumer)::timestamptz from {{schema}}.meta)
+		m.sent_at <= case when not m.published then (select (purged_written ->> m.consumer)::timestamptz from {{schema}}.meta)
 			else (select purged_until + interval '1 minute' from {{schema}}.topic where event_type = m.type) end) is not true
 	order by 1)`
 
@@ -202,7 +204,8 @@ func with(names []string, name string) []string {
 
 func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own bool) {
 	e, err := mesh.ParseMessage(msg.Header, nil)
-	id := cmp.Or(e.Headers[mesh.PublishedIDHeader], e.ID)
+	original := taps.Original(&e)
+	id := cmp.Or(e.Headers[mesh.PublishedIDHeader], original.ID)
 	if err != nil || !slices.Contains(sources, e.Source) || uuid.Validate(e.ID) != nil || uuid.Validate(id) != nil {
 		return VanishedEvent{}, false
 	}
@@ -210,24 +213,28 @@ func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own
 		return VanishedEvent{}, false
 	}
 	return VanishedEvent{
-		ID: id, EventID: e.ID, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: e.IdempotencyKey, Consumer: e.Consumer,
+		ID: id, EventID: original.ID, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: original.IdempotencyKey, Consumer: e.Consumer,
 		Tenant: tenant.Of(e.Headers), event: &e, seq: msg.Seq,
 	}, true
 }
+
+func (e *VanishedEvent) isPublished() bool { return e.ID != e.EventID }
 
 // add adds those of the events that have vanished.
 func (v *Vanished) add(ctx context.Context, db database, messages streamread.Source, events []VanishedEvent, all receivers) error {
 	var rowIDs, ids, consumers, types []string
 	var times []time.Time
+	var published []bool
 	for _, e := range events {
-		rowIDs = append(rowIDs, e.EventID)
+		rowIDs = append(rowIDs, e.event.ID)
 		ids = append(ids, e.ID)
 		consumers = append(consumers, e.Consumer)
 		types = append(types, e.Type)
 		times = append(times, e.SentAt)
+		published = append(published, e.isPublished())
 	}
 	var missing []int64
-	if err := db.QueryRow(ctx, selectVanished, []any{rowIDs, ids, consumers, types, times}, &missing); err != nil {
+	if err := db.QueryRow(ctx, selectVanished, []any{rowIDs, ids, consumers, types, times, published}, &missing); err != nil {
 		return fmt.Errorf("look up the rows of sent events: %w", err)
 	}
 	var gone []VanishedEvent

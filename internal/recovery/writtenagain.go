@@ -87,7 +87,7 @@ func findSuccessors(ctx context.Context, db database, events []VanishedEvent) (s
 	var types, aggregates, keys, publishedKeys, flowKeys, flowOps []string
 	for _, e := range events {
 		var publishedKey string
-		if e.ID != e.EventID {
+		if e.isPublished() {
 			_, publishedKey, _ = strings.Cut(e.Key, ":")
 		}
 		types = append(types, e.Type)

@@ -156,7 +156,6 @@ func newTown(t *testing.T) *town {
 	fine := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
 	handlers, _ := w.env.Handle(
 		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), w.handle),
-		mesh.Tap("audit", mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), w.handle)), mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), fine),
 		mesh.Handle(mesh.RawRoute("sagas", mesh.AnyType), fine), // is told of dead ones
 		webhook.Subscription(webhook.Config{
 			Endpoint: webhook.Endpoint{URL: receiver.URL, Secrets: []webhook.Secret{{Value: "whsec_c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0"}}, AllowedHosts: []string{"127.0.0.1"}},
@@ -245,7 +244,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 	ctx := t.Context()
 	quiet := func(firing map[string]promtest.Alert) bool { return len(firing) == 0 }
 	w.write("orders", "fine", 10)
-	w.await("Prometheus to have scraped the mesh", func(map[string]promtest.Alert) bool { return w.prom.Query("jetmesh_durable_idle_seconds") == 5 })
+	w.await("Prometheus to have scraped the mesh", func(map[string]promtest.Alert) bool { return w.prom.Query("jetmesh_durable_idle_seconds") == 3 })
 	w.await("all to be well", quiet)
 
 	operator := outbox.Operator{DB: w.env.Pool, Mesh: w.m}
@@ -321,15 +320,11 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 				w.must(err)
 			}
 		}},
-		{"JetmeshDeadLetters", [2]string{"subscription", "audit"}, func() func() {
-			w.write("parcels", "dies", 1)
-			return func() {
-				letters, _, err := w.m.DeadLetters(ctx, mesh.DeadFilter{Subscription: "audit"}, 10, "")
-				w.must(err)
-				for _, l := range letters {
-					w.must(w.m.DiscardDeadLetter(ctx, l.Seq))
-				}
-			}
+		{"JetmeshDeadLetters", [2]string{"subscription", "(queues)"}, func() func() {
+			subject := w.m.Names.DeadSubject("hook_1", "orders", "order.created")
+			_, err := w.m.JetStream().Publish(ctx, subject, nil)
+			w.must(err)
+			return func() { w.must(dead.Purge(ctx, jetstream.WithPurgeSubject(subject))) }
 		}},
 		{"JetmeshCommandsExhausted", [2]string{"severity", "warning"}, func() func() {
 			e, err := commands.Enqueue(ctx, command.Command{Consumer: "nobody", Type: "refund", AggregateType: "order", AggregateID: "1", MaxRetries: mesh.NoRetries, Payload: []byte(`{}`)})

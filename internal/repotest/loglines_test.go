@@ -29,7 +29,7 @@ var logAreas = []struct{ title, prefixes string }{
 	{"Commands", "saga/command"},
 	{"Sagas", "saga"},
 	{"Flows", "saga/flow"},
-	{"Webhooks", "webhook internal/hookqueue admin/internal/hooktaps"},
+	{"Webhooks", "webhook internal/hookqueue admin/internal/hookkeeper"},
 	{"Admin API", "admin"},
 	{"Embedded NATS", "admin/embedded"},
 	{"The jetmesh command", "cmd internal/devserver internal/diagnose/health"},

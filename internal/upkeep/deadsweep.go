@@ -125,17 +125,13 @@ func (l subscriptionHistories) lookup(ctx context.Context, subscription string) 
 	if ok || !subscriptionNamePattern.MatchString(subscription) {
 		return found, nil
 	}
-	for _, durable := range []string{l.names.OwnerDurable(subscription), l.names.TapDurable(subscription)} {
-		var f mesh.Checkpoint
-		if _, _, err := l.floors.Load(ctx, durable, &f); err != nil {
-			return subscriptionHistory{}, err
-		}
-		if f.Subscription != "" {
-			found.isOwner = durable == l.names.OwnerDurable(subscription)
-		}
-		for _, r := range f.Renames {
-			found.formerNames = append(found.formerNames, r.From)
-		}
+	var f mesh.Checkpoint
+	if _, _, err := l.floors.Load(ctx, l.names.OwnerDurable(subscription), &f); err != nil {
+		return subscriptionHistory{}, err
+	}
+	found.isOwner = f.Subscription != ""
+	for _, r := range f.Renames {
+		found.formerNames = append(found.formerNames, r.From)
 	}
 	l.known[subscription] = found
 	return found, nil

@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Discard deletes a dead letter for an operator. A tap has no row that could be skipped, so its event counts as skipped
+// Discard deletes a dead letter for an operator. A webhook queue has no row that could be skipped, so its event counts as skipped
 // from then on. So does a clash, which may have no row either. An owner's other events stay failed.
 func Discard(ctx context.Context, m *mesh.Mesh, seq uint64, by string) error {
 	letter, err := m.DeadLetter(ctx, seq)
@@ -31,7 +31,7 @@ func skipWithoutRow(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, 
 	for hops := 0; err == nil && to.Durable == nil && to.Floor != nil && to.Floor.RenamedTo != "" && hops < 10; hops++ {
 		to, err = m.Subscription(ctx, to.Floor.RenamedTo)
 	}
-	if errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Kind != mesh.KindTap && letter.ErrorCode != action.CodeClash {
+	if errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Kind != mesh.KindQueue && letter.ErrorCode != action.CodeClash {
 		return nil
 	}
 	if err != nil {

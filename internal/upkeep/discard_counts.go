@@ -9,14 +9,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// SubtractDiscarded lowers the Total of each tap's failure groups by the number of dead letters that were
+// SubtractDiscarded lowers the Total of each webhook queue's failure groups by the number of dead letters that were
 // deleted without [Discard]. The records of those events stay failed, but nothing is left
 // to replay. Dead letters can only be counted by subscription, consumer and type, so among groups that share all three,
 // the oldest groups are assumed to be the discarded ones.
 func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*view.FailureGroup) error {
 	kinds := map[mesh.DeadFilter][]*view.FailureGroup{}
 	for _, g := range groups {
-		if g.Status == mesh.RecordFailed && g.Total > g.Retryable && v.IsTap(g.Subscription) {
+		if g.Status == mesh.RecordFailed && g.Total > g.Retryable && v.IsQueue(g.Subscription) {
 			kind := mesh.DeadFilter{Subscription: g.Subscription, Consumer: g.Consumer, Type: g.EventType}
 			kinds[kind] = append(kinds[kind], g)
 		}

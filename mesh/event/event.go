@@ -85,9 +85,9 @@ type Event struct {
 	LastAttempt int
 	Republished bool
 	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry,
-	// replay and refill. Compare it only between events of one outbox. It follows the order of commits where the writer
-	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as in a dead
-	// letter without one. A published event's copies are numbered when they are made, so compare Position there.
+	// replay and refill. Compare it only between events of one outbox. Within an aggregate it follows the order of
+	// commits. The mesh sets it; 0 means unknown, as in a dead letter without one.
+	// A published event's copies are numbered when they are made, so compare Position there.
 	// If the outbox's database loses commits, as in a restore, their numbers are used again.
 	Sequence int64
 	// Position tells older published events from newer ones, across all types, subscribers and rebuilds: it is the

@@ -16,8 +16,9 @@ type Limit struct {
 	Per  time.Duration
 }
 
-// Start is where a tap begins when its durable is first created; by default, at the oldest stored event. After that the
-// tap resumes from its own position.
+// Start is where a new tap begins; by default, an hour before its first start. It also gets the events that were not
+// sent by then. A type that the tap adds later has its own start by the same rule, or starts at once if the tap is
+// ordered.
 type Start struct {
 	New   bool      // start with events sent after the durable is created
 	Since time.Time // start with events sent since this time

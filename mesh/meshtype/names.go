@@ -132,8 +132,5 @@ func (n Names) OutcomeSubject(source string) string { return n.prefix + ".outcom
 // subscriptions hold no dot, so the encoding is injective.
 func (n Names) OwnerDurable(subscription string) string { return "own_" + subscription }
 
-// TapDurable is the durable of a tap, a subscription beside the owner.
-func (n Names) TapDurable(subscription string) string { return "tap_" + subscription }
-
 // OutcomesDurable is the durable through which an outbox reads its outcomes.
 func (n Names) OutcomesDurable(source string) string { return "outbox_" + source }

@@ -93,8 +93,6 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.STREAM.PURGE." + events)
 		// Read the durables' filters and positions, but create or delete no durable.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.INFO."+events+".*")
-		// One consumer with a fixed name counts the events that taps lose to a trim.
-		add("$JS.API.CONSUMER.CREATE."+events+"."+natsrights.TrimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+natsrights.TrimCounter)
 		// Consume the outbox's outcomes through its durable.
 		add("$JS.API.CONSUMER.CREATE."+outcomes+".*."+n.OutcomeSubject("*"), "$JS.API.CONSUMER.INFO."+outcomes+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+outcomes+".*")
@@ -103,8 +101,7 @@ func (n Names) Permissions(r Role) Permissions {
 		read(failures)
 		list(failures)
 		add("$KV."+n.FailuresBucket()+".>", "$JS.API.STREAM.PURGE."+failures)
-		// Record missed events in taps' checkpoints. The single wildcard excludes the keys that claim names and
-		// consumers.
+		// Keep the documents of topics and taps. The single wildcard excludes the keys that claim names and consumers.
 		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".*")
 		// Delete dead letters when their rows are purged.

@@ -5,7 +5,7 @@ import "time"
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
 type SubscriptionState struct {
 	Name      string      `json:"name"`
-	Kind      string      `json:"kind"` // KindOwner or KindTap
+	Kind      string      `json:"kind"` // KindOwner or KindQueue
 	Consumers []string    `json:"consumers"`
 	Durable   *Durable    `json:"durable"`         // nil if removed, renamed or not created yet
 	Floor     *Checkpoint `json:"floor"`           // nil when nothing was checkpointed yet
@@ -23,17 +23,17 @@ func (s *SubscriptionState) Lag() uint64 {
 // Exists reports whether the server keeps events for the subscription.
 func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
 
-// Kinds of a [Durable]. They are stored in its metadata.
+// Kinds of a [SubscriptionState].
 const (
-	KindOwner = "owner" // the subscription whose outcome is the event's status
-	KindTap   = "tap"   // a subscription that listens beside the owner
+	KindOwner = "owner" // its outcome is the event's status; stored with durables and checkpoints
+	KindQueue = "queue" // a [Queue]
 )
 
 // A Durable is the server's state of one subscription: its position in the events stream.
 type Durable struct {
 	Name         string    `json:"name"`
 	Subscription string    `json:"subscription"`
-	Kind         string    `json:"kind"` // KindOwner or KindTap
+	Kind         string    `json:"kind"` // KindOwner
 	Consumers    []string  `json:"consumers"`
 	Ordered      bool      `json:"ordered"` // each aggregate's events are handled in order
 	Filters      []string  `json:"filters"`
@@ -86,9 +86,9 @@ func (d *Durable) Backlog() uint64 { return d.Undelivered() + uint64(d.AckPendin
 // Lag is the number of the subscription's pending and unacked messages.
 func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
 
-// A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream
-// MESH_HOOKS, on a subject of its own: a copy that exists is still to be delivered. Failure records and dead letters
-// are those of any tap. Package internal/hookqueue stores and schedules the copies.
+// A Queue holds the events of a webhook endpoint. It has no durable, so that there can be many thousands. Its events are
+// copies in the stream MESH_HOOKS, on a subject of its own: a copy that exists is still to be delivered. It has failure
+// records and dead letters, but no rows. Package internal/hookqueue stores and schedules the copies.
 //
 // This document is stored under queue.<name> in the bucket mesh-floors.
 type Queue struct {

@@ -7,7 +7,7 @@ type RecordFilter struct {
 	Subscription, Consumer, EventType, AggregateType, AggregateID, IdempotencyKey, TraceID, Status string
 	// UpdatedFrom is inclusive, and UpdatedTo is exclusive.
 	UpdatedFrom, UpdatedTo time.Time
-	// OwnersOnly leaves out failures at taps, which do not fail the event.
+	// OwnersOnly leaves out failures in webhook queues, which do not fail the event.
 	OwnersOnly bool
 }
 

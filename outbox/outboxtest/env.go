@@ -28,7 +28,7 @@ import (
 type Config struct {
 	Schema outbox.Schema // default "mesh"; any other schema is migrated for each test
 	// RealDelays keeps the subscriptions' Backoff, RetryFor, AwaitHandler and BatchWait. By default a failed event is
-	// retried at once until its attempts are used, an event without a handler fails at once, unless a tap passes it over,
+	// retried at once until its attempts are used, an event without a handler fails at once,
 	// and a batch waits at most 100 ms.
 	RealDelays bool
 	// FailOnAdvice fails the test at a warning about a possible mistake, such as a value that does not survive JSON. By
@@ -145,9 +145,7 @@ func (e *Env) Handle(subs ...mesh.Subscription) {
 			s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 			s.RetryFor = mesh.Off
 			s.BatchWait = min(s.BatchWait, 100*time.Millisecond)
-			if !meshaccess.Private.PassesOver(s) {
-				s.AwaitHandler = mesh.Off
-			}
+			s.AwaitHandler = mesh.Off
 		}
 		e.unstarted = append(e.unstarted, s)
 	}

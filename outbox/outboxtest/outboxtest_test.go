@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/testkit/fataltest"
 	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -36,7 +37,9 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	env.Settle()
 	spy.Fails("exhausted at attempt 1 with handler_error: busy", func() { env.RequireHandled(id) })
 	spy.Fails(`exhausted event with "gone"`, func() { env.RequireExhausted(id, "gone") })
-	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
+	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 2\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
+	env.RequireEvent(outbox.Filter{Type: "sent"})
+	env.RequireEvent(outbox.Filter{Consumer: "audit-on-mail"})
 	env.RequireDeadLetters(1, "audit")
 	spy.Fails("disk full", func() { env.RequireDeadLetters(0, "audit") })
 	spy.Fails("no subscriber is named", func() { env.RequireDeadLetters(0, "adit") })
@@ -46,6 +49,9 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	spy.Fails("is nil", env.Settle)
 
 	env.Write(mesh.Event{Consumer: "mail", Type: "sent"})
+	meshtest.Await(t, "the event and its copy to fail", func() (failed bool) {
+		return env.Pool.QueryRow(t.Context(), `select count(*) = 4 from mesh.outbox where status = 'failed'`).Scan(&failed) == nil && failed
+	})
 	env.Timeout = 100 * time.Millisecond
-	spy.Fails("1 of 2 events are not settled", env.Settle)
+	spy.Fails("1 of 4 events are not settled", env.Settle)
 }

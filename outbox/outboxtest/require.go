@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,14 +20,14 @@ func (e *Env) Event(id string) (outbox.Row, []outbox.Attempt) {
 	return row, attempts
 }
 
-// Events reads the events that match, oldest first, with their payloads.
+// Events reads the events that match, oldest first, with their payloads. A tap's copy matches only a filter that names its consumer.
 func (e *Env) Events(f outbox.Filter) []outbox.Row {
 	e.tb.Helper()
 	rows := e.list(f)
 	for i := range rows {
 		rows[i], _ = e.Event(rows[i].ID)
 	}
-	return rows
+	return slices.DeleteFunc(rows, func(row outbox.Row) bool { return f.Consumer == "" && taps.Original(&row.Event) != &row.Event })
 }
 
 // RequireEvent fails the test unless exactly one event matches, and returns it.
@@ -65,8 +66,7 @@ func (e *Env) RequireExhausted(id, text string) outbox.Row {
 	return row
 }
 
-// RequireDeadLetters fails the test unless a subscription has exactly n dead letters, and returns them. Use it to check
-// a tap, whose failures do not show in an event's status.
+// RequireDeadLetters fails the test unless a subscription has exactly n dead letters, and returns them.
 func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.DeadLetter) {
 	e.tb.Helper()
 	if !slices.ContainsFunc(e.durables(), func(d mesh.Durable) bool { return d.Subscription == subscription }) {

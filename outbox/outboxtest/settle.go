@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -21,7 +23,7 @@ import (
 func (e *Env) Settle() {
 	e.tb.Helper()
 	e.start(func(mesh.Subscription) bool { return true })
-	if !e.relaying { // start the relay after the handlers, or a tap would miss the first events
+	if !e.relaying { // after the handlers, so that it knows their owners and taps from its start
 		relay, err := outbox.NewRelay(e.Pool, e.newMesh(e.Mesh.Conn()), outbox.RelayConfig{Schema: e.Schema, PollInterval: 20 * time.Millisecond, Logger: e.Logger})
 		e.check("make a relay", err)
 		e.Go(relay.Run)
@@ -58,27 +60,34 @@ func (e *Env) start(chosen func(mesh.Subscription) bool) {
 
 // countEvents reads all tables in one snapshot, so it cannot miss an event that the relay is moving.
 const countEvents = `
-select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
+select count(*), count(*) filter (where (consumer = any($2) or consumer = any($1) and status = 'pending' and published_at is null and log_position is null)
+			and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
 			and not ` + hold.Blocked + `
 		or unowned and consumer = any($2) and (select unowned_from from {{schema}}.meta) ? consumer),
 	(select count(*) from ` + dueEvents + ` where not taken) + (select count(*) from {{schema}}.recurring where check_at <= now()), ` + countUncopied + `
+	+ (select count(*) from {{schema}}.outbox o where ` + taps.Uncopied + `)
 from {{schema}}.outbox r`
 
 // unsettled describes the work that is still in progress, or returns "". It reads the table before and after the
-// stream, because a tap may write an event and ack its own message in between.
+// stream, because a handler may write an event and ack its own message in between.
 func (e *Env) unsettled() string {
 	if why := e.unsynced(); why != "" {
 		return why
 	}
-	var consumers, owned []string
+	all, err := meshaccess.Engine(e.Mesh).Registry.Taps(e.tb.Context())
+	e.check("read the taps", err)
+	if why := e.unknownTap(all); why != "" {
+		return why
+	}
+	var owned, tapped []string
 	for _, d := range e.durables() {
-		consumers = append(consumers, d.Consumers...)
-		if d.Kind == mesh.KindOwner {
-			owned = append(owned, d.Consumers...)
+		owned = append(owned, d.Consumers...)
+		for _, consumer := range d.Consumers {
+			tapped = append(tapped, all[consumer].Source)
 		}
 	}
 	count := func() (all, open, due, uncopied int) {
-		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers, owned).Scan(&all, &open, &due, &uncopied))
+		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), tapped, owned).Scan(&all, &open, &due, &uncopied))
 		return all, open, due, uncopied
 	}
 	before, open, due, uncopied := count()
@@ -86,7 +95,7 @@ func (e *Env) unsettled() string {
 		return fmt.Sprintf("%d scheduled events are due but not in the outbox: end any transaction that has written their keys or changed them", due)
 	}
 	if uncopied > 0 {
-		return fmt.Sprintf("%d published events are not copied for their subscribers", uncopied)
+		return fmt.Sprintf("%d events are not copied for their subscribers", uncopied)
 	}
 	if open > 0 {
 		return fmt.Sprintf("%d of %d events are not settled", open, before)
@@ -98,6 +107,18 @@ func (e *Env) unsettled() string {
 	}
 	if after, open, due, uncopied := count(); after != before || open+due+uncopied > 0 {
 		return "events are still being written"
+	}
+	return ""
+}
+
+// unknownTap names a tap that the relay has not stored yet, or returns "".
+func (e *Env) unknownTap(all taps.All) string {
+	for consumer, t := range all {
+		var types int
+		e.check("read the relay's taps", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(`select count(*) from {{schema}}.tap where consumer = $1`), consumer).Scan(&types))
+		if types != len(t.Types) {
+			return "the relay does not know the types of " + consumer
+		}
 	}
 	return ""
 }

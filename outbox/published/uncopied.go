@@ -41,9 +41,9 @@ var willMatch = `(e.content_type <> '` + mesh.ErasedContentType + `'
 const withSubscribers = `
 with subscribers as materialized (
 	select * from (
-		select consumer, event_type, coalesce(start_at, '-infinity') as start_at, place, taps_only from {{schema}}.topic_subscriber where not removed
+		select consumer, event_type, coalesce(start_at, '-infinity') as start_at, place from {{schema}}.topic_subscriber where not removed
 		union all
-		select r.*, 0, false from unnest(@registered::text[], @registeredTypes::text[], @starts::timestamptz[]) r (consumer, event_type, start_at)
+		select r.*, 0 from unnest(@registered::text[], @registeredTypes::text[], @starts::timestamptz[]) r (consumer, event_type, start_at)
 		where not exists (select from {{schema}}.topic_subscriber s where (s.consumer, s.event_type) = (r.consumer, r.event_type))
 	) s
 	where (coalesce(cardinality(@consumers::text[]), 0) = 0 or consumer = any(@consumers))
@@ -123,7 +123,6 @@ type Gap struct {
 	Consumer, Type string
 	Last           int64 // the position of the last such event; 0 if none is numbered yet
 	Progress       int64 // rises while the relay works towards that event
-	TapsOnly       bool  // the relay makes no copies, because the consumer has taps and no owner
 }
 
 // Gaps are the result of [Log.FindGaps].
@@ -143,7 +142,7 @@ latest as materialized (
 unnumbered as materialized (select distinct event_type from {{schema}}.topic_event e where position is null and ` + willMatch + `)
 select s.consumer, s.event_type, coalesce(l.position, 0),
 	(select coalesce(sum(place), 0)::bigint from {{schema}}.topic_subscriber p where p.consumer = s.consumer and not p.removed)
-		+ case when u.event_type is null then 0 else (select coalesce(max(last_position), 0) from {{schema}}.topic) end, s.taps_only
+		+ case when u.event_type is null then 0 else (select coalesce(max(last_position), 0) from {{schema}}.topic) end
 from subscribers s
 left join latest l on l.event_type = s.event_type and l.position > s.place and l.numbered_at >= s.start_at
 left join unnumbered u on u.event_type = s.event_type and s.start_at <= now()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,8 +13,8 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/quantity"
@@ -82,14 +81,19 @@ func (o Operator) uncopiedWarning(ctx context.Context, result *Rebuilt) ([]strin
 
 // listeners returns the taps and webhook queues that get a consumer's events.
 func (o Operator) listeners(ctx context.Context, consumer string) (names []string, err error) {
-	durables, err := o.Mesh.Durables(ctx)
+	all, err := meshaccess.Engine(o.Mesh).Registry.Taps(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range durables {
-		if d.Kind == mesh.KindTap && slices.Contains(d.Consumers, consumer) && !strings.HasPrefix(d.Subscription, hookstream.RouterPrefix) {
-			names = append(names, d.Subscription)
+	for _, own := range all.Of(consumer) {
+		if own == taps.RouterConsumer(consumer) {
+			continue
 		}
+		name, err := meshaccess.Engine(o.Mesh).Registry.ClaimedBy(ctx, own)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, cmp.Or(name, own))
 	}
 	queues, err := hookqueue.Of(o.Mesh).List(ctx)
 	for name, q := range queues {

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/readcommitted"
@@ -104,27 +105,29 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 	return result, nil
 }
 
-// ownerUnlessTap returns the durable that owns a consumer, if any. It refuses the name of a tap. A consumer that
+// ownerUnlessTap returns the durable that owns a consumer, if any. It refuses a tap, by either of its names. A consumer that
 // taps merely listen to is accepted, because its owner may be deployed later.
 func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (mesh.Durable, error) {
-	if owner, found, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer); err != nil || found {
+	registry := meshaccess.Engine(o.Mesh).Registry
+	owner, owned, err := registry.Owner(ctx, consumer)
+	if err != nil {
 		return owner, err
 	}
-	_, isTap, err := o.Mesh.Durable(ctx, o.Mesh.Names.TapDurable(consumer))
-	if isTap {
-		return mesh.Durable{}, check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name an ordinary subscriber", consumer)
+	all, err := registry.Taps(ctx)
+	for own, t := range all {
+		if len(t.Types) > 0 && (own == consumer || !owned && own == taps.Consumer(consumer, t.Source)) {
+			return owner, check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name an ordinary subscriber", consumer)
+		}
 	}
-	return mesh.Durable{}, err
+	return owner, err
 }
 
 // ownersOf returns the durables of owners by consumer.
 func ownersOf(durables []mesh.Durable) map[string]mesh.Durable {
 	owners := map[string]mesh.Durable{}
 	for _, d := range durables {
-		if d.Kind == mesh.KindOwner {
-			for _, consumer := range d.Consumers {
-				owners[consumer] = d
-			}
+		for _, consumer := range d.Consumers {
+			owners[consumer] = d
 		}
 	}
 	return owners

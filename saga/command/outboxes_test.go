@@ -19,6 +19,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -63,6 +65,24 @@ func awaitEnds(t *testing.T, db *meshtest.Env, ended, open int) {
 		e, o := ends(t, db)
 		return e == ended && o == open
 	})
+}
+
+// A power cut takes the command and its report, and leaves the record of the bridge's success.
+func TestCommandComesBackWhenOnlyTheBridgesRecordOutlivesAPowerCut(t *testing.T) {
+	t.Parallel()
+	e, db := withDatabase(t)
+	db.AwaitSource()
+	id := e.enqueueTx(db, refund()).Command.ID
+	row, _ := db.Row(id)
+	rec := ledger.NewRecord(&row.Event, command.BridgeConsumer, time.Now())
+	rec.UpdatedAt = rec.CreatedAt
+	ledger.Conclude(rec, mesh.Attempt{Number: 1, StartedAt: rec.CreatedAt}, nil, mesh.Backoff{})
+	if _, err := meshaccess.Engine(e.m).Ledger.Store(t.Context(), rec, 0); err != nil {
+		t.Fatal(err)
+	}
+	db.Handle(command.Bridge(e.Commands))
+	awaitEnds(t, db, 0, 1)
+	e.awaitStatus(id, command.StatusPending)
 }
 
 // The whole store goes, and with it every document. Commands that have not ended come back from their outbox, others do not.

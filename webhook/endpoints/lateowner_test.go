@@ -19,7 +19,7 @@ func TestOwnerEndpointGetsEventsThatOnlyTapsReceived(t *testing.T) {
 	var requests atomic.Int32
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	t.Cleanup(service.Close)
-	f.Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
+	f.roles.As(f.Env, mesh.RoleHandler).Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
 	id := f.Write(meshtest.Event("billing"))[0].Row.ID
 	f.AwaitStatus(id, outbox.StatusDispatched)
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
@@ -22,9 +21,14 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 		s.Name, s.Ordered = name, e.Ordered
 		return m.Place(ctx, s)
 	}
+	if err := r.directory.sync(ctx); err != nil {
+		return err
+	}
+	all, _ := r.directory.all() // an endpoint that cannot be read gets no events
+	starts := routerStarts(append(all, e))
 	var routers []mesh.Subscription
 	for _, consumer := range e.Consumers {
-		routers = append(routers, router(consumer, e.routerStart(), noopHandler))
+		routers = append(routers, router(consumer, starts[consumer], noopHandler))
 	}
 	if err := m.Place(ctx, routers...); err != nil {
 		return err
@@ -38,9 +42,6 @@ func (e *Endpoint) Queued() bool { return !e.Owner }
 // QueuedSince returns the time from which the router copies events to the endpoint's queue. That is its creation, or the
 // upgrade that gave it a queue.
 func (e *Endpoint) QueuedSince() time.Time { return cmp.Or(e.QueuedAt, e.CreatedAt) }
-
-// routerStart returns the start time of a router that is created for this endpoint.
-func (e *Endpoint) routerStart() time.Time { return e.QueuedSince().Add(-hookstream.RouterLead) }
 
 // Each owner runs on a mesh of its own, which costs far more than a queue.
 const maxEndpoints, maxOwners = 20_000, 200

@@ -2,39 +2,54 @@ package endpoints
 
 import (
 	"context"
-	"errors"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
-// RouterOf returns the name of the router, the tap that copies a consumer's events to the endpoints' queues.
+// RouterOf returns the name of the router that copies a consumer's events to the endpoints' queues.
 func RouterOf(consumer string) string { return hookstream.RouterOf(consumer) }
 
 // IsRouter reports whether a subscription is a router; see [RouterOf].
 func IsRouter(s *mesh.SubscriptionState) bool {
-	return s.Kind == mesh.KindTap && len(s.Consumers) == 1 && s.Name == RouterOf(s.Consumers[0])
+	return hookstream.IsRouter(s.Name)
 }
 
 // router returns the router subscription of a consumer. It is ordered, so that every queue gets an aggregate's events
 // in stream order.
 func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscription {
-	s := mesh.Tap(RouterOf(consumer), mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), route))
+	s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), route)
+	if taps.RouterConsumer(consumer) != consumer {
+		s = mesh.Tap(hookstream.RouterTap, s)
+		s.Start.Since = since
+	}
+	s.Name = RouterOf(consumer)
 	s.Title = "Copies events to webhook endpoints"
-	s.Start.Since = since
 	s.Ordered = true
 	s.Concurrency = 64
 	s.AckWait = hookstream.RouterAckWait
 	return meshaccess.Private.BuiltIn(s)
+}
+
+// routerStarts returns each consumer's router's start, which never changes once it is stored: that of its oldest queue.
+func routerStarts(list []*Endpoint) map[string]time.Time {
+	starts := map[string]time.Time{}
+	for _, e := range list {
+		for _, consumer := range e.Consumers {
+			if since, known := starts[consumer]; e.Queued() && (!known || e.QueuedSince().Before(since)) {
+				starts[consumer] = e.QueuedSince()
+			}
+		}
+	}
+	return starts
 }
 
 // route copies an event to the queue of every matching endpoint. After an error the event is routed again, and the
@@ -49,7 +64,8 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		since = hookstream.WrittenAt(d.Event.ID, d.Event.Time)
 		until = r.m.Now()
 	}
-	var closing atomic.Bool // it is no error, which would cancel the other copies
+	repeated := d.Republished
+	d.Generation, d.Failures, d.LastAttempt, d.Republished = 0, 0, 0, false // those are the router's
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)
 	for _, e := range r.registry.directory.matching(&d.Event) {
@@ -59,18 +75,14 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 					return r.noteUnsent(ctx, e, d)
 				}
 				err := r.writer.Write(ctx, SubscriptionOf(e.ID), e.Ordered, d.Event, since, until)
-				if errors.Is(err, hookqueue.ErrGapCloses) {
-					closing.Store(true)
-					return nil
+				if err == nil && repeated && e.Ordered {
+					return r.writer.NoteRepeat(ctx, SubscriptionOf(e.ID), d.Event)
 				}
 				return err
 			})
 		}
 	}
-	if err := copying.Wait(); err != nil || !closing.Load() {
-		return r.postponeRouting(err)
-	}
-	return mesh.Postpone(time.Second, hookqueue.ErrGapCloses)
+	return r.postponeRouting(copying.Wait())
 }
 
 // postponeRouting turns an error into a postponement, which uses up no attempt. If the router dead-lettered an event,

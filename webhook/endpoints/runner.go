@@ -194,11 +194,11 @@ func (r *Runner) refresh(ctx context.Context) error {
 		return err
 	}
 	if !r.converted {
-		left, err := meshaccess.Engine(r.m).Topology.UnconvertedEndpoints(ctx)
+		left, err := meshaccess.Engine(r.m).Topology.Unconverted(ctx)
 		if err != nil {
 			return err
 		}
-		if left > 0 {
+		if left.Endpoints > 0 {
 			return errors.New("webhook: an old release has stored endpoints without a queue: run `jetmesh setup`")
 		}
 		r.converted = true
@@ -236,19 +236,14 @@ func (r *Runner) plans() map[string]subscriptionPlan {
 	if broken != nil {
 		r.logLimiter.Do(func() { r.log.Warn().Err(broken).Msg("cannot read webhook endpoints; known endpoints keep running") })
 	}
-	plans, routed := map[string]subscriptionPlan{}, map[string]time.Time{}
+	plans := map[string]subscriptionPlan{}
 	for _, e := range list {
 		if st := r.stateOf(e.ID); e.Owner && !st.Disabled {
 			revision := planRevision{e.Revision, st.ChangedAt.UnixMicro()}
 			plans[SubscriptionOf(e.ID)] = subscriptionPlan{revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
 		}
-		for _, consumer := range e.Consumers {
-			if since, known := routed[consumer]; e.Queued() && (!known || e.routerStart().Before(since)) {
-				routed[consumer] = e.routerStart()
-			}
-		}
 	}
-	for consumer, since := range routed {
+	for consumer, since := range routerStarts(list) {
 		plans[RouterOf(consumer)] = subscriptionPlan{make: func() ([]mesh.Subscription, error) { return []mesh.Subscription{router(consumer, since, r.route)}, nil }}
 	}
 	return plans

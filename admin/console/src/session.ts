@@ -23,7 +23,7 @@ export function mayFor(permission: string, subscribers: readonly string[]): bool
   return may(permission) || (subscribers.length > 0 && subscribers.every((name) => may(`${permission}@${name}`)));
 }
 
-/** The subscribers that a permission must name to reach a subscription. None reaches a tap. */
+/** The subscribers that a permission must name to reach a subscription. None reaches a webhook endpoint's queue. */
 export function scopeOf(sub: Pick<Schemas['Subscription'], 'kind' | 'consumers'> | undefined): readonly string[] {
   return sub?.kind === 'owner' ? sub.consumers : [];
 }

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/saga/command"
 )
 
@@ -26,6 +27,11 @@ const (
 	ViewSubscriptions = "outbox:subscription:view"
 	ViewAudit         = "outbox:audit:view"
 )
+
+// CarriesCommands reports whether a consumer's events carry commands: it is the bridge's, or that of a tap on it.
+func CarriesCommands(consumer string) bool {
+	return consumer == command.BridgeConsumer || taps.IsConsumerOn(consumer, command.BridgeConsumer)
+}
 
 // Denied returns the 403 problem for a missing permission.
 func Denied(permission string) *problem.Problem {
@@ -47,7 +53,7 @@ func MissingForConsumer(ctx context.Context) func(consumer string) (lacking stri
 		if !scope.Covers(consumer) {
 			return scope.lacking(actor.Permission, consumer)
 		}
-		if allowed || consumer != command.BridgeConsumer {
+		if allowed || !CarriesCommands(consumer) {
 			return ""
 		}
 		return needs
@@ -68,7 +74,7 @@ func CheckConsumer(ctx context.Context, consumer string) error {
 // CheckEndpointConsumers returns an error if an endpoint with these consumers would receive commands, and the caller
 // may not view commands.
 func CheckEndpointConsumers(ctx context.Context, consumers []string) error {
-	if slices.Contains(consumers, command.BridgeConsumer) && !ActorOf(ctx).May(ViewCommands) {
+	if slices.ContainsFunc(consumers, CarriesCommands) && !ActorOf(ctx).May(ViewCommands) {
 		return Denied(ViewCommands)
 	}
 	return nil
@@ -80,7 +86,7 @@ func (a Actor) MissingPermission(view, consumer string) string {
 	switch {
 	case !a.MayFor(view, consumer):
 		return a.ScopeOf(view).lacking(view, consumer)
-	case consumer == command.BridgeConsumer && !a.May(ViewCommands):
+	case CarriesCommands(consumer) && !a.May(ViewCommands):
 		return ViewCommands
 	}
 	return ""

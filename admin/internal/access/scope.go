@@ -8,7 +8,6 @@ import (
 
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/saga/command"
 )
 
 // A scoped permission, such as outbox:event:skip@mail, covers one subscriber. The scope is part of the name, so
@@ -42,7 +41,7 @@ func checkScoped(name, subscriber string) error {
 	switch {
 	case len(expandScoped(name, subscriber)) == 0:
 		return fmt.Errorf("%.80q cannot be limited to a subscriber: before the @, put viewer, operator or one of %s", given, strings.Join(scopable, ", "))
-	case subscriber == command.BridgeConsumer:
+	case CarriesCommands(subscriber):
 		return fmt.Errorf("%.80q would reach the compensation commands of all teams: grant the permissions for commands instead, such as %s", given, ViewCommands)
 	case !canBeScope(subscriber):
 		return fmt.Errorf("%.80q needs the exact name of one subscriber after the @, as in operator@mail: repeat it for each subscriber", given)
@@ -51,7 +50,7 @@ func checkScoped(name, subscriber string) error {
 }
 
 func canBeScope(subscriber string) bool {
-	return bounds.ValidName(subscriber, bounds.MaxConsumer) && subscriber != command.BridgeConsumer
+	return bounds.ValidName(subscriber, bounds.MaxConsumer) && !CarriesCommands(subscriber)
 }
 
 // A Scope has the subscribers to which a permission is limited. A nil Scope sets no limit.
@@ -105,7 +104,7 @@ func CheckScope(ctx context.Context, subscribers ...string) error {
 	return nil
 }
 
-// OutOfScope returns the error for a record that no scope reaches, such as a tap's dead letter.
+// OutOfScope returns the error for a record that no scope reaches, such as a webhook endpoint's dead letter.
 func OutOfScope(ctx context.Context) error { return ScopeOf(ctx).Refuse(ActorOf(ctx).Permission) }
 
 // Refuse is [Denied] for a caller who has the permission only in the scope.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"jetmesh/mesh"
-	"jetmesh/saga/command"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -41,7 +40,7 @@ func (t *Tenant) checked() (Tenant, error) {
 		tenant.Consumers = []string{"webhook"}
 	}
 	for _, consumer := range tenant.Consumers {
-		if !consumerName.MatchString(consumer) || consumer == command.BridgeConsumer {
+		if !consumerName.MatchString(consumer) || CarriesCommands(consumer) {
 			return Tenant{}, &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be a consumer of yours, not %.80q", consumer)}
 		}
 	}

@@ -92,7 +92,7 @@ func mergedProblems(all parts[client.Overview], mayViewRelays bool) []client.Cau
 }
 
 // recountFailures counts failed and skipped events from each outbox's rows. One outbox knows the others' events only by
-// their failure records, which a lost NATS store takes along. Records count for taps, and for outboxes without figures.
+// their failure records, which a lost NATS store takes along. Records count for endpoints, and for outboxes without figures.
 func (s *Handlers) recountFailures(all *client.Counts, found parts[client.Overview]) {
 	all.Retrying, all.Planned, all.Exhausted, all.Skipped = 0, 0, 0, 0
 	var counted []string

@@ -150,8 +150,6 @@ func (s *Handlers) askRelay(ctx context.Context, gaps published.Gaps, all []subs
 func obstacleTo(gap published.Gap, report *subscribers.Report, all []subscribers.Subscriber) string {
 	stopped := report.Consumers[gap.Consumer].Stopped
 	switch {
-	case gap.TapsOnly:
-		return gap.Consumer + " has only taps, and gets no copies until its handler runs."
 	case slices.ContainsFunc(all, func(s subscribers.Subscriber) bool { return s.Consumer == gap.Consumer && s.AwaitsEmptying() }):
 		return gap.Consumer + " gets no copies while its rebuild waits for the read model to be emptied."
 	case stopped == subscribers.StoppedExhausted:

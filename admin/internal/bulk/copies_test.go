@@ -38,7 +38,6 @@ func TestObstaclesToCopiesAreNamed(t *testing.T) {
 	for want, got := range map[string]string{
 		"too many failed": obstacleTo(gap, stopped(subscribers.StoppedExhausted), nil),
 		"its rebuild":     obstacleTo(gap, stopped(""), rebuilding),
-		"only taps":       obstacleTo(published.Gap{Consumer: "sms", TapsOnly: true}, stopped(""), nil),
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -12,9 +12,9 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 	"jetmesh/webhook"
@@ -222,24 +222,23 @@ func (u *unreached) noteTaps(ctx context.Context) (notes []string) {
 			names = append(names, "webhook endpoints")
 		}
 	}
-	for i := range u.snap.Subscriptions {
-		sub := &u.snap.Subscriptions[i]
-		if sub.Kind != mesh.KindTap || !sub.Exists() || endpoints.IsRouter(sub) {
-			continue
-		}
-		mayName := actor.May(access.ViewSubscriptions)
+	owners := u.snap.Owners()
+	for consumer, tap := range u.snap.Taps {
+		name := cmp.Or(owners[consumer], consumer)
 		switch {
-		case mayName && slices.Contains(u.query.Consumers, sub.Name) && !selected(sub.Name):
-			notes = append(notes, sub.Name+" is a tap. A tap has no list of events, so its waiting events cannot be selected.")
-		case !slices.ContainsFunc(sub.Consumers, selected):
-		case mayName:
-			names = append(names, "the tap "+sub.Name)
+		case len(tap.Types) == 0 || consumer == taps.RouterConsumer(tap.Source):
+		case slices.Contains(u.query.Consumers, name) && !selected(name) && actor.May(access.ViewSubscriptions):
+			notes = append(notes, name+" is a tap. To select its copies, name the subscriber "+consumer+".")
+		case !selected(tap.Source) || selected(consumer):
+		case actor.May(access.ViewSubscriptions):
+			names = append(names, "the tap "+name)
 		default:
 			names = append(names, "taps")
 		}
 	}
+	slices.Sort(notes)
 	if len(names) > 0 {
-		notes = append(notes, "Taps and webhook endpoints have their own queues, so these events may still reach "+listSome(names)+".")
+		notes = append(notes, "Taps and webhook endpoints get their own copies, so these events may still reach "+listSome(names)+".")
 	}
 	return notes
 }

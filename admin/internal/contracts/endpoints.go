@@ -12,7 +12,7 @@ import (
 // addEndpoints adds a reader for each webhook endpoint that owns a consumer, and one shared reader for the other
 // endpoints of each consumer. It returns the names of the endpoints' subscriptions.
 func (s *state) addEndpoints(list []endpoints.Endpoint) map[string]bool {
-	names, taps := map[string]bool{}, map[string][]*endpoints.Endpoint{}
+	names, listeners := map[string]bool{}, map[string][]*endpoints.Endpoint{}
 	for i := range list {
 		e := &list[i]
 		name := endpoints.SubscriptionOf(e.ID)
@@ -22,11 +22,11 @@ func (s *state) addEndpoints(list []endpoints.Endpoint) map[string]bool {
 			if e.Owner {
 				s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: name, Unknown: reasonHTTPOwner}, e)
 			} else {
-				taps[consumer] = append(taps[consumer], e)
+				listeners[consumer] = append(listeners[consumer], e)
 			}
 		}
 	}
-	for consumer, all := range taps {
+	for consumer, all := range listeners {
 		s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: endpointsName, Tap: true, Unknown: reasonEndpoint}, all...)
 	}
 	return names

@@ -1,8 +1,10 @@
 package contracts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/roster"
@@ -68,6 +71,7 @@ type state struct {
 
 	subscriptions map[string]*mesh.SubscriptionState // by name, removed ones too
 	owners        map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
+	taps          taps.All
 	documents     map[string]*readers.Document
 	running       map[string][]string // see readers.Running
 	subscribed    map[route]bool      // false once an operator has unsubscribed the consumer
@@ -90,6 +94,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		subscribed []subscribers.Subscriber
 		hooks      []endpoints.Endpoint
 		traffic    []peers.Answer
+		tapped     taps.All
 	)
 	registry := meshaccess.Engine(d.Mesh).Registry
 	err := bus.Together(
@@ -97,6 +102,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		func() (err error) { standing, err = registry.Standing(ctx); return err },
 		func() (err error) { processes, err = registry.Processes(ctx); return err },
 		func() (err error) { documents, err = readers.All(ctx, registry.Checkpoints.Bucket); return err },
+		func() (err error) { tapped, err = registry.Taps(ctx); return err },
 		func() (err error) { hooks, err = d.Endpoints.List(ctx); return err },
 		func() (err error) {
 			subscribed, err = subscribers.Open(d.Mesh.JetStream(), d.Mesh.Names).All(ctx)
@@ -117,7 +123,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		readers: map[string][]reader{}, anyType: map[string][]reader{}, writers: map[string][]writer{},
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
 		hasSubscription: map[string]bool{endpoints.TopicsConsumer: true}, flowsWithoutShapes: map[string]string{},
-		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents,
+		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents, taps: tapped,
 		subscribed: map[route]bool{}, stored: map[string]bool{}, resettable: map[string]bool{},
 		publishedAt: map[string]time.Time{}, writtenAt: map[route]time.Time{},
 	}
@@ -143,9 +149,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 			continue
 		}
 		for _, consumer := range sub.Consumers {
-			if sub.Kind == mesh.KindOwner {
-				s.owners[consumer] = sub
-			}
+			s.owners[consumer] = sub
 		}
 		doc := documents[sub.Name]
 		if doc == nil {
@@ -166,6 +170,9 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 			s.addMoved(sub, versions, infos[sub.Name])
 		}
 	}
+	for _, consumer := range slices.Sorted(maps.Keys(tapped)) {
+		s.addTap(consumer)
+	}
 	for _, sub := range subscribed {
 		for eventType, topic := range sub.Topics {
 			s.subscribed[route{sub.Consumer, eventType}] = !topic.Removed
@@ -180,6 +187,21 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	return s, nil
 }
 
+// addTap notes that a tap's source needs no owner. If NATS has lost the tap's subscription, it adds readers of unknown shape.
+func (s *state) addTap(consumer string) {
+	tap := s.taps[consumer]
+	s.hasSubscription[tap.Source] = true
+	if s.hasSubscription[consumer] || consumer == taps.RouterConsumer(tap.Source) {
+		return
+	}
+	for eventType := range tap.Types {
+		s.add(reader{Reader: shape.Reader{Type: eventType, Consumer: tap.Source, Subscription: "consumer " + consumer, Tap: true, Unknown: reasonNoSubscription}})
+	}
+}
+
+// declared returns the name that readers have for a consumer. Those of a tap name its source.
+func (s *state) declared(consumer string) string { return cmp.Or(s.taps[consumer].Source, consumer) }
+
 func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v readers.Version, running bool) {
 	if v.NoRoom {
 		s.addUnknown(sub, reasonNoRoom, running)
@@ -189,7 +211,7 @@ func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v
 		own[route{stored.Consumer, stored.Type}] = true
 	}
 	for _, stored := range v.Readers {
-		if !stored.Reply && !slices.Contains(sub.Consumers, stored.Consumer) {
+		if !stored.Reply && !slices.ContainsFunc(sub.Consumers, func(c string) bool { return s.declared(c) == stored.Consumer }) {
 			continue // an operator has moved the consumer to another subscription
 		}
 		r := reader{Reader: stored.Reader, hash: stored.ShapeHash, running: running}
@@ -214,11 +236,11 @@ func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v
 func (s *state) addMoved(sub *mesh.SubscriptionState, versions []readers.Version, infos []roster.SubscriptionInfo) {
 	for _, consumer := range sub.Consumers {
 		stored := slices.ContainsFunc(versions, func(v readers.Version) bool {
-			return v.NoRoom || slices.ContainsFunc(v.Readers, func(r readers.Reader) bool { return r.Consumer == consumer })
+			return v.NoRoom || slices.ContainsFunc(v.Readers, func(r readers.Reader) bool { return r.Consumer == s.declared(consumer) })
 		})
 		running := slices.ContainsFunc(infos, func(i roster.SubscriptionInfo) bool { return i.Routes[consumer] != nil })
 		if !stored && !running && !isFlow(consumer) { // a flow may read nothing but replies
-			s.add(unknownReader(sub, consumer, mesh.AnyType, reasonMoved, false))
+			s.add(s.unknownReader(sub, consumer, mesh.AnyType, reasonMoved, false))
 		}
 	}
 }
@@ -248,20 +270,20 @@ func (s *state) shape(doc *readers.Document, hash string) shape.Shape {
 func (s *state) addProcess(sub *mesh.SubscriptionState, info roster.SubscriptionInfo) {
 	for _, consumer := range sub.Consumers {
 		for _, eventType := range info.Routes[consumer] {
-			s.add(unknownReader(sub, consumer, eventType, reasonNotStored, true))
+			s.add(s.unknownReader(sub, consumer, eventType, reasonNotStored, true))
 		}
 	}
 }
 
 func (s *state) addUnknown(sub *mesh.SubscriptionState, reason string, running bool) {
 	for _, consumer := range sub.Consumers {
-		s.add(unknownReader(sub, consumer, mesh.AnyType, reason, running))
+		s.add(s.unknownReader(sub, consumer, mesh.AnyType, reason, running))
 	}
 }
 
-func unknownReader(sub *mesh.SubscriptionState, consumer, eventType, reason string, running bool) reader {
+func (s *state) unknownReader(sub *mesh.SubscriptionState, consumer, eventType, reason string, running bool) reader {
 	return reader{running: running, Reader: shape.Reader{
-		Type: eventType, Consumer: consumer, Subscription: sub.Name, Tap: sub.Kind == mesh.KindTap, Unknown: reason,
+		Type: eventType, Consumer: s.declared(consumer), Subscription: sub.Name, Tap: s.declared(consumer) != consumer, Unknown: reason,
 	}}
 }
 

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/pg/readcommitted"
@@ -24,22 +25,24 @@ const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan 
 // event type, so that it matches no row.
 type readerColumns struct {
 	consumers, types, starts []string
-	taps                     []bool
+	copies                   []string // a tap's own consumer; "" for other readers
 }
 
-// unsettled names the rows that the consumers in $1 have yet to handle.
-const unsettled = `unsettled as not materialized (
+// unsettled names the rows that the consumers in an SQL array have yet to handle.
+func unsettled(consumers string) string {
+	return `unsettled as not materialized (
 	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
-	where consumer = any($1) and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null and status in ('pending', 'dispatching', 'failed')
+	where consumer = any(` + consumers + `) and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null and status in ('pending', 'dispatching', 'failed')
 	union all
 	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
-	where tracked_status is not null and consumer = any($1) and status in ('pending', 'dispatching', 'failed')
+	where tracked_status is not null and consumer = any(` + consumers + `) and status in ('pending', 'dispatching', 'failed')
 	union all
 	select o.* from {{schema}}.meta, jsonb_each_text(unowned_from) u, lateral (
 		select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
 		where consumer = u.key and seq >= u.value::bigint and unowned offset 0) o
-	where u.key = any($1)
+	where u.key = any(` + consumers + `)
 )`
+}
 
 // selectWaiting finds the payloads in an outbox that the readers have yet to receive:
 //
@@ -48,17 +51,21 @@ const unsettled = `unsettled as not materialized (
 //   - scheduled, recurring and kept events;
 //   - events in the topic log that are not copied to the subscriber yet.
 //
-// For a tap it skips the rows that are already published, because tryStreams reads those from NATS.
-const selectWaiting = `
-with w as (select * from unnest($1::text[], $2::text[], $3::text[], $4::boolean[]) with ordinality w (consumer, event_type, start, tap, n)),
+// A tap has yet to receive its own unsettled rows, and those of its source that were not sent. See also selectUncopied.
+var selectWaiting = `
+with w as (select * from unnest($1::text[], $2::text[], $3::text[], $4::text[]) with ordinality w (consumer, event_type, start, copies, n)),
 subscriber as (
 	select w.n, w.event_type, s.start_at, coalesce(s.place, case w.start when '` + shape.FromOldest + `' then 0 end) as place
 	from w left join {{schema}}.topic_subscriber s using (consumer, event_type)
-	where coalesce(not s.removed, w.start not in ('', '` + shape.FromWritten + `') and not w.tap)
-), ` + unsettled + `
+	where coalesce(not s.removed, w.start not in ('', '` + shape.FromWritten + `') and w.copies = '')
+), ` + unsettled("$1::text[] || $4::text[]") + `
 select n, id, content_type, payload from (
 	select w.n, coalesce(o.headers ->> '` + mesh.PublishedIDHeader + `', o.id::text) as id, o.content_type, o.payload
-	from unsettled o join w using (consumer, event_type) where not w.tap or o.status = 'pending'
+	from unsettled o join w using (consumer, event_type) where w.copies = '' or o.status = 'pending' and (
+		select true from {{schema}}.outbox c where c.id = {{schema}}.topic_copy_id(o.id, w.copies, 0)) is null
+	union all
+	select w.n, coalesce(o.headers ->> '` + mesh.PublishedIDHeader + `', ` + taps.OriginalID + `), o.content_type, o.payload
+	from unsettled o join w on w.copies = o.consumer and w.event_type = o.event_type
 	union all
 	select w.n, e.id::text, e.content_type, e.payload from {{schema}}.scheduled e join w on w.consumer = e.consumer
 		and w.event_type = case e.event_type when '` + flowstate.TypeKept + `' then e.headers ->> '` + flowstate.HeaderKeptType + `' else e.event_type end
@@ -108,13 +115,17 @@ func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
 	if len(ts.all) == 0 {
 		return nil
 	}
+	known, err := h.readTaps(ctx, ts)
+	if err != nil {
+		return err
+	}
 	var w readerColumns
 	for _, t := range ts.all {
 		r := t.reader
 		if r.Reply {
 			r.Type = ""
 		}
-		w = readerColumns{append(w.consumers, r.Consumer), append(w.types, r.Type), append(w.starts, r.From), append(w.taps, r.Tap)}
+		w = readerColumns{append(w.consumers, r.Consumer), append(w.types, r.Type), append(w.starts, r.From), append(w.copies, known.consumerOf(r))}
 	}
 	pushed, err := h.services(ctx, h.DB)
 	if err != nil {
@@ -136,7 +147,13 @@ func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
 	if err := h.tryWaiting(ctx, ts, w); err != nil {
 		return err
 	}
+	if err := h.tryUncopied(ctx, ts, known); err != nil {
+		return err
+	}
 	if err := h.read(ctx, func(tx pgx.Tx) error { return h.trySample(ctx, tx, ts, w, services) }); err != nil {
+		return err
+	}
+	if err := h.tryTapHistory(ctx, ts, known); err != nil {
 		return err
 	}
 	return h.tryLogs(ctx, ts)
@@ -192,7 +209,7 @@ func (h *Handlers) tryWaiting(ctx context.Context, ts *trials, w readerColumns) 
 		id, contentType string
 		payload         []byte
 	)
-	return h.eachWaiting(ctx, ts, selectWaiting, []any{w.consumers, w.types, w.starts, w.taps}, []any{&n, &id, &contentType, &payload}, func() {
+	return h.eachWaiting(ctx, ts, selectWaiting, []any{w.consumers, w.types, w.starts, w.copies}, []any{&n, &id, &contentType, &payload}, func() {
 		ts.tryWaiting(ts.all[n-1], id, contentType, payload)
 	})
 }

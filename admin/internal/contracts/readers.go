@@ -145,7 +145,7 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change, flows []sh
 		}
 		c.addTrial(changes, trial, a.Outbox.Name)
 	}
-	trial, err := c.tryStreams(ctx, file, base, changes)
+	trial, err := c.tryStreams(ctx, file, base)
 	c.addTrial(changes, trial, "")
 	if err != nil {
 		c.addCannotTell("not all payloads in NATS were tried: %s", problem.Message(err))

@@ -9,7 +9,7 @@ import (
 	"jetmesh/mesh"
 )
 
-const selectReplies = `with ` + unsettled + `
+var selectReplies = `with ` + unsettled("$1") + `
 select id::text, consumer, coalesce(headers ->> '` + flowstate.HeaderKey + `', ''), content_type, payload from unsettled
 where event_type = '` + flowstate.TypeReplied + `' and content_type <> '` + mesh.ErasedContentType + `'`
 

@@ -22,10 +22,9 @@ import (
 
 var errHiddenUnknown = errors.New("it is unknown which fields their outbox hides")
 
-// tryStreams tries the waiting payloads that are only in NATS: a tap's backlog and dead letters, and an owner's events
-// that were published without an outbox. changes has an entry for each reader of the file. On an error it also
-// returns the findings so far.
-func (c *check) tryStreams(ctx context.Context, file, base shape.File, changes []*change) (client.ContractTrial, error) {
+// tryStreams tries the waiting payloads that are only in NATS: an owner's events that were published without an outbox.
+// Taps get none of those. On an error it also returns the findings so far.
+func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.ContractTrial, error) {
 	ts, err := c.newTrials(ctx, file, base)
 	if err != nil || len(ts.all) == 0 {
 		return client.ContractTrial{}, err
@@ -36,16 +35,15 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File, changes [
 	names := c.Mesh.Names
 	hidden := sync.OnceValue(func() redact.Lists { return c.HiddenByOutbox(ctx) })
 	var leftOut error
-	for i, t := range ts.all {
+	for _, t := range ts.all {
 		r, own := t.reader, t.hidden
-		try := ts.tryWaiting
 		read := func(stream, subject string, from uint64) {
-			if err != nil || ts.full() || r.Reply || strings.ContainsAny(subject, "*> \t\r\n") {
+			if err != nil || ts.full() || r.Reply || r.Tap || strings.ContainsAny(subject, "*> \t\r\n") {
 				return
 			}
 			err = streamread.Source{JS: c.Mesh.JetStream(), Stream: stream, Subject: subject}.Between(ctx, from, 0, func(m *streamread.Message) bool {
 				e, invalid := event.ParseMessage(m.Header, m.Data)
-				if hasRow := uuid.Validate(e.Source) == nil; invalid != nil || e.ContentType == mesh.ErasedContentType || hasRow && !r.Tap {
+				if hasRow := uuid.Validate(e.Source) == nil; invalid != nil || e.ContentType == mesh.ErasedContentType || hasRow {
 					return ts.admit(m.Data)
 				}
 				switch fields, named := hidden().Of(e.Source).Fields(); {
@@ -55,25 +53,19 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File, changes [
 					leftOut = errHiddenUnknown
 				default:
 					t.hidden = slices.Concat(own, fields)
-					return try(t, e.ID, e.ContentType, e.Payload)
+					return ts.tryWaiting(t, e.ID, e.ContentType, e.Payload)
 				}
 				return ts.admit(m.Data)
 			})
 		}
 		switch sub := c.state.subscriptions[r.Subscription]; {
 		case sub == nil || sub.Durable == nil:
-			if r.From == shape.FromTime && r.Tap && changes[i].mayGetHistory {
-				try = ts.tryHistory // the file lacks the time, so any of these events may be before it
-			}
-			if r.From != shape.FromNow || !r.Tap {
-				read(names.EventsStream(), names.EventSubject(r.Consumer, r.Type), 1)
-			}
+			read(names.EventsStream(), names.EventSubject(r.Consumer, r.Type), 1)
 		case sub.Durable.Pending > 0 || sub.Durable.AckPending > 0:
 			read(names.EventsStream(), names.EventSubject(r.Consumer, r.Type), sub.Durable.AckFloor+1)
 			read(names.EventsStream(), names.ReplaySubject(r.Subscription, r.Consumer, r.Type), sub.Durable.AckFloor+1)
 		}
 		if dead[r.Subscription] > 0 {
-			try = ts.tryWaiting
 			read(names.DeadStream(), names.DeadSubject(r.Subscription, r.Consumer, r.Type), 1)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
@@ -62,13 +63,15 @@ func (e Request) ReadCutoff(ctx context.Context, aggregateType, aggregateID stri
 
 const notWaiting = fingerprint + ` not in (select unnest($7::bigint[]))`
 
-// newerEvents says of each event whether it came after a cutoff. A subscriber's copy is as old as its published event,
+// newerEvents says of each event whether it came after a cutoff. A copy is as old as its original,
 // and an occurrence as old as its recurring event, which is judged by itself.
 const newerEvents = `
-with published as (select id::text, seq > $5 and ` + notWaiting + ` as newer, headers from {{schema}}.topic_event` + whereAggregate + `)
+with published as (select id::text, seq > $5 and ` + notWaiting + ` as newer, headers from {{schema}}.topic_event` + whereAggregate + `),
+written as (
+	select id::text, seq > $3 and ` + notWaiting + ` as newer, headers, ` + taps.OriginalID + ` as original from {{schema}}.outbox o` + whereAggregate + `)
 select id, newer and headers ->> '` + recurring.NameHeader + `' is null from (
-	select o.id, coalesce(p.newer, o.newer) as newer, o.headers
-	from (select id::text, seq > $3 and ` + notWaiting + ` as newer, headers from {{schema}}.outbox` + whereAggregate + `) o
+	select o.id, coalesce(p.newer, original.newer, o.newer) as newer, o.headers
+	from written o left join written original on original.id = o.original
 	left join published p on p.id = o.headers ->> '` + mesh.PublishedIDHeader + `'
 	union all select id::text, (write_order > $4 or debounce_until is not null) and ` + notWaiting + `, headers
 	from {{schema}}.scheduled` + whereAggregate + `

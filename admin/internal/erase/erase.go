@@ -19,6 +19,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
@@ -93,6 +94,8 @@ type erasure struct {
 	tenants, ofOtherTenants map[string]bool
 	// The ids of the aggregate's events in NATS, from spared sources and from the others.
 	sparedIDs, sentIDs map[string]bool
+	// rowIDs has the rows that the searches of tables have seen. NATS is searched later, so ids may have newer ones.
+	rowIDs map[string]bool
 
 	cutoff      *Cutoff         // nil if all unfinished work may be skipped
 	storedLater map[string]bool // see noteStored
@@ -123,7 +126,7 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	}
 	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID, cutoff: cutoff, storedLater: map[string]bool{},
 		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{},
-		ofOtherTenants: map[string]bool{}, waitingFor: map[string]bool{}, sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
+		ofOtherTenants: map[string]bool{}, waitingFor: map[string]bool{}, sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}, rowIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
@@ -193,6 +196,9 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	// Places that are searched by id come next. Once a scheduled event or a message is deleted, a second run could no
 	// longer find its id.
 	if err = erasePlaces(others, steps, len(byAggregate), err); err == nil {
+		err = x.eraseLateCopies(ctx, others)
+	}
+	if err == nil {
 		err = x.eraseDerived(ctx)
 	}
 	report.Places = slices.Concat(others, inLog)
@@ -314,12 +320,15 @@ const keptHeaders = `jsonb_strip_nulls(jsonb_build_object('` + tenant.Header + `
 // JetStream's store.
 const eraseRow = `
 with attempts as (update {{schema}}.outbox_attempt set error_message = '' where event_id = $1)
-update {{schema}}.outbox set payload = '', headers = ` + keptHeaders + `, content_type = '` + mesh.ErasedContentType + `', error_message = null,
+update {{schema}}.outbox set payload = '', headers = ` + keptHeaders + ` || ` + keptOriginal + `, content_type = '` + mesh.ErasedContentType + `', error_message = null,
 	command_ended = case when command_ended is not null then true end, updated_at = now()
 where id = $1 and status in ('dispatched', 'skipped')`
 
 func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	if err := x.findHandovers(ctx); err != nil {
+		return nil, err
+	}
+	if err := x.findUncopied(ctx); err != nil { // before the rows, so that a copy which is made meanwhile is among them
 		return nil, err
 	}
 	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
@@ -337,16 +346,15 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	})
 }
 
-const unownedRows = `select id::text from {{schema}}.outbox o` + whereAggregate + ` and consumer = any($3) and status = 'dispatched' and unowned`
+const unownedRows = `select id::text from {{schema}}.outbox o` + whereAggregate + ` and consumer = any($3) and status = 'dispatched' and unowned
+	and consumer <> '` + subscribers.WebhookConsumer + `'`
 
 // findHandovers marks as unfinished the events that only taps have received and whose consumer now has an owner. If
 // they were erased, the owner would never get them.
 func (x *erasure) findHandovers(ctx context.Context) error {
 	var owned []string
 	for _, d := range x.durables {
-		if d.Kind == mesh.KindOwner {
-			owned = append(owned, d.Consumers...)
-		}
+		owned = append(owned, d.Consumers...)
 	}
 	rows, err := x.db().Query(ctx, x.Schema.SQL(unownedRows), x.aggregateType, x.aggregateID, owned)
 	if err != nil {
@@ -386,6 +394,7 @@ func (x *erasure) findRows(ctx context.Context, query string, erase func(id stri
 			continue
 		}
 		x.addEvent(id, consumer)
+		x.rowIDs[id] = true
 		switch {
 		case unfinished && consumer == "":
 			x.addUnfinished(id, "the subscribers of a published event")

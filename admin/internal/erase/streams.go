@@ -72,25 +72,9 @@ func (x *erasure) messages(stream string) finder {
 			case hooks.Queues():
 				x.addUnfinished(e.ID, x.describe(hookstream.QueuePrefix+strings.TrimPrefix(msg.Subject, hooks.QueueSubject(""))))
 			}
-			return func() error {
-				if err := deleteStep(ctx, s, msg.Seq)(); err != nil || stream != x.Mesh.Names.EventsStream() {
-					return err
-				}
-				return x.tellTaps(ctx, &e, msg)
-			}
+			return deleteStep(ctx, s, msg.Seq)
 		})
 	}
-}
-
-// tellTaps notes an erased message for the taps that had not received it.
-func (x *erasure) tellTaps(ctx context.Context, e *mesh.Event, msg *streamread.Message) (err error) {
-	for _, d := range x.durables {
-		wanted := msg.Subject == x.Mesh.Names.EventSubject(e.Consumer, e.Type) || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
-		if d.Kind == mesh.KindTap && wanted && d.Delivered < msg.Seq && slices.Contains(d.Consumers, e.Consumer) {
-			err = errors.Join(err, meshaccess.Engine(x.Mesh).Registry.NoteErased(ctx, d, msg.Seq))
-		}
-	}
-	return err
 }
 
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
@@ -196,7 +180,7 @@ func eraseTexts(r *mesh.Record) (had bool) {
 }
 
 // eraseRecord removes the error texts from a failure record. If the record is still open, it also skips the event,
-// because a tap has no row that could be skipped.
+// because a webhook endpoint has no row that could be skipped.
 func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) error {
 	for range 10 {
 		r, revision, err := x.Mesh.Record(ctx, subscription, id)

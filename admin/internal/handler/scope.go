@@ -11,8 +11,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// OwnsFailure reports whether a failure record or dead letter is in a scope. Those of taps never are, because a tap may
-// be another team's.
+// OwnsFailure reports whether a failure record or dead letter is in a scope. Those of webhook endpoints never are,
+// because an endpoint may be another team's.
 func (s *Deps) OwnsFailure(scope access.Scope, subscription, consumer string) bool {
 	letter := mesh.DeadLetter{Subscription: subscription, Event: mesh.Event{Consumer: consumer}}
 	return s.Failures.Matches(&letter, view.ErrorFilter{OwnersOf: scope})

@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
 )
 
 // describe has a line for each handler and each unhandled consumer.
@@ -50,11 +52,11 @@ func TestSubscriptionWithoutProcessStaysOnTheMap(t *testing.T) {
 	f := shopWriting("mail", "order.paid", "order.sent")
 	f.snap.Subscriptions = []mesh.SubscriptionState{
 		{Name: "mail", Kind: mesh.KindOwner, Consumers: []string{"mail"}, Durable: &mesh.Durable{}},
-		{Name: "shop-stats", Kind: mesh.KindTap, Consumers: []string{"mail"}, Durable: &mesh.Durable{}},
+		{Name: "shop-stats", Kind: mesh.KindOwner, Consumers: []string{"shop-stats-on-mail"}, Durable: &mesh.Durable{}},
 		{Name: "shopping", Kind: mesh.KindOwner, Consumers: []string{"lists"}, Durable: &mesh.Durable{}},
 		{Name: "removed", Kind: mesh.KindOwner, Consumers: []string{"mail"}},
 	}
-	f.tapTypes = map[string]taptypes.Types{"shop-stats": {Handled: taptypes.Routes{"mail": {"order.sent"}}}}
+	f.snap.Taps = taps.All{"shop-stats-on-mail": {Source: "mail", Types: map[string]time.Time{"order.sent": {}}}}
 	expect(t, f, `*: shopping stopped idle=true exhausted=0
 order.paid: mail stopped idle=false exhausted=0
 order.sent: mail stopped idle=false exhausted=0
@@ -75,6 +77,23 @@ func TestWebhookEndpointsAreOneService(t *testing.T) {
 refund.*: webhook endpoints running idle=true exhausted=0
 user.created: no_handler
 `)
+}
+
+func TestFailuresOfTapsAndRoutersAreShownAtTheirSource(t *testing.T) {
+	f := shopWriting("mail", "order.paid")
+	f.snap.Taps = taps.All{}
+	f.snap.Endpoints = []client.WebhookEndpoint{{Subscription: "hook_1", Enabled: true, Consumers: []string{"mail"}}}
+	for name, consumer := range map[string]string{"stats": "stats-on-mail", endpoints.RouterOf("mail"): taps.RouterConsumer("mail")} {
+		f.snap.Taps[consumer] = taps.Tap{Source: "mail", Types: map[string]time.Time{mesh.AnyType: {}}}
+		f.snap.Subscriptions = append(f.snap.Subscriptions, mesh.SubscriptionState{Name: name, Kind: mesh.KindOwner, Consumers: []string{consumer}, Durable: &mesh.Durable{}})
+		f.failures = append(f.failures, snapshot.TypeFailures{Subscription: name, Source: "1", Consumer: consumer, EventType: "order.paid", Exhausted: 1})
+	}
+	m := expect(t, f, `order.paid: webhook endpoints running idle=false exhausted=1
+order.paid: stats stopped idle=false exhausted=1
+`)
+	if paid := m.Types[0]; len(paid.Writers) != 1 || paid.Handlers[1].Kind != client.MapTap || paid.Handlers[1].Consumer != "mail" {
+		t.Errorf("got %+v; want one writer, and a tap of mail", paid)
+	}
 }
 
 func TestSilentOutboxMakesTheMapIncomplete(t *testing.T) {

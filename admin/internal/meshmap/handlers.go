@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"slices"
 	"time"
 
 	"jetmesh/admin/client"
@@ -12,10 +11,6 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/diagnose/subview"
-	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 )
 
 // trafficTTL is how long a reading is reused, so that more viewers add no load to Postgres.
@@ -73,9 +68,6 @@ func (s *Handlers) GetMap(ctx context.Context, r handler.In[client.GetMapParams,
 			f.services[sub.Name] = known.ServiceOf(sub)
 		}
 	}
-	if f.tapTypes, err = s.typesOfStoppedTaps(ctx, &snap); err != nil {
-		return handler.Out{}, err
-	}
 	for _, a := range answers {
 		f.outboxes = append(f.outboxes, trafficOf(a))
 	}
@@ -90,16 +82,4 @@ func trafficOf(a peers.Answer) outboxTraffic {
 		o.Detail = "its answer cannot be read"
 	}
 	return o
-}
-
-// typesOfStoppedTaps reads the types that taps have ever handled, if a tap has no process to name its handlers.
-func (s *Handlers) typesOfStoppedTaps(ctx context.Context, snap *snapshot.Snapshot) (map[string]taptypes.Types, error) {
-	running := subview.ProcessesBySubscription(snap.Processes)
-	stopped := func(sub mesh.SubscriptionState) bool {
-		return sub.Kind == mesh.KindTap && sub.Durable != nil && running[sub.Name] == nil
-	}
-	if !slices.ContainsFunc(snap.Subscriptions, stopped) || !snap.IsCurrent(snapshot.NATSServer) {
-		return nil, nil
-	}
-	return taptypes.All(ctx, meshaccess.Engine(s.Mesh).Registry.Checkpoints.Bucket)
 }

@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/natsx/hookstream"
 )
 
 // facts are what a map is built from.
@@ -16,7 +16,6 @@ type facts struct {
 	snap     *snapshot.Snapshot
 	outboxes []outboxTraffic
 	failures []snapshot.TypeFailures
-	tapTypes map[string]taptypes.Types
 	health   map[string]subhealth.Health
 	services map[string]string // by subscription; empty unless the map is grouped by them
 }
@@ -97,7 +96,7 @@ func (f *facts) addFailures(all map[route]*load, published map[route]bool) {
 		names[source] = cmp.Or(names[source], names[f.snap.Relay.Source])
 	}
 	for _, g := range f.failures {
-		key := route{g.EventType, g.Consumer, cmp.Or(names[g.Source], unknownOutbox)}
+		key := route{g.EventType, f.sourceOf(g.Consumer), cmp.Or(names[g.Source], unknownOutbox)}
 		if all[key] == nil {
 			all[key] = &load{copies: published[route{eventType: key.eventType, outbox: key.outbox}]}
 		}
@@ -105,7 +104,7 @@ func (f *facts) addFailures(all map[route]*load, published map[route]bool) {
 		if l.failures == nil {
 			l.failures = map[string]failureCounts{}
 		}
-		if ofEndpoints[g.Subscription] {
+		if ofEndpoints[g.Subscription] || hookstream.IsRouter(g.Subscription) {
 			g.Subscription = ""
 		}
 		sum := l.failures[g.Subscription]

@@ -2,6 +2,7 @@ package meshmap
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,7 +41,8 @@ func (f *facts) takers() map[string][]*taker {
 			continue
 		}
 		for _, consumer := range sub.Consumers {
-			all[consumer] = append(all[consumer], f.takerOf(sub, consumer, processes[sub.Name]))
+			source := f.sourceOf(consumer)
+			all[source] = append(all[source], f.takerOf(sub, consumer, processes[sub.Name]))
 		}
 	}
 	for _, list := range all {
@@ -52,18 +54,25 @@ func (f *facts) takers() map[string][]*taker {
 	return all
 }
 
+// sourceOf returns the consumer under which the map shows another's events. A tap is a listener of its source.
+func (f *facts) sourceOf(consumer string) string {
+	return cmp.Or(f.snap.Taps[consumer].Source, consumer)
+}
+
 func (f *facts) takerOf(sub *mesh.SubscriptionState, consumer string, processes []*roster.SubscriptionInfo) *taker {
+	tap, isTap := f.snap.Taps[consumer]
 	t := &taker{
-		service: cmp.Or(f.services[sub.Name], f.serviceOf(sub.Name)), subscription: sub.Name, kind: client.MapHandlerKind(sub.Kind),
-		state: client.MapRunning, owner: sub.Kind == mesh.KindOwner, health: snapshot.ToAPI(f.health[sub.Name]),
+		service: cmp.Or(f.services[sub.Name], f.serviceOf(sub.Name)), subscription: sub.Name, kind: client.MapOwner,
+		state: client.MapRunning, owner: !isTap, health: snapshot.ToAPI(f.health[sub.Name]),
+	}
+	if isTap {
+		t.kind = client.MapTap
 	}
 	for _, p := range processes {
 		t.types = append(t.types, p.Routes[consumer]...)
 	}
 	if len(processes) == 0 {
-		if !t.owner {
-			t.types = slices.Clone(f.tapTypes[sub.Name].Handled[consumer])
-		}
+		t.types = slices.Collect(maps.Keys(tap.Types))
 		if len(t.types) == 0 { // only processes know the handlers, so no type may be called unhandled
 			t.types = []string{mesh.AnyType}
 		}

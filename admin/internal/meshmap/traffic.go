@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -33,17 +34,18 @@ const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan 
 // selectRoutes skips through the index outbox_kind, from the newest event of one kind to that of the next. If a kind has
 // more recent events than its share, its rate covers only the time of the newest ones. The array keeps
 // consumer in the sort order, so the planner cannot choose outbox_created and read all recent events for each kind.
+// The copies of taps are left out, because no service writes them.
 const selectRoutes = `
 with recursive kinds as (
-	(select consumer, event_type, aggregate_type, created_at, headers ? '` + mesh.PublishedIDHeader + `' as copy
-	from {{schema}}.outbox order by consumer desc, event_type desc, aggregate_type desc, created_at desc limit 1)
+	(select consumer, event_type, aggregate_type, created_at, headers ? '` + mesh.PublishedIDHeader + `' as copy, ` + taps.OriginalConsumer + ` as source
+	from {{schema}}.outbox o order by consumer desc, event_type desc, aggregate_type desc, created_at desc limit 1)
 	union all
 	select o.* from kinds k, lateral (
-		select consumer, event_type, aggregate_type, created_at, headers ? '` + mesh.PublishedIDHeader + `'
-		from {{schema}}.outbox where (consumer, event_type, aggregate_type) < (k.consumer, k.event_type, k.aggregate_type)
+		select consumer, event_type, aggregate_type, created_at, headers ? '` + mesh.PublishedIDHeader + `', ` + taps.OriginalConsumer + `
+		from {{schema}}.outbox o where (consumer, event_type, aggregate_type) < (k.consumer, k.event_type, k.aggregate_type)
 		order by consumer desc, event_type desc, aggregate_type desc, created_at desc limit 1) o
 ),
-listed as (select * from kinds limit $2),
+listed as (select * from kinds where source = consumer limit $2),
 share as (select $3 / greatest(count(*), 1) as events from listed where created_at > now() - $1::interval)
 select k.consumer, k.event_type, k.copy, max(k.created_at), count(*),
 	sum(60 * r.events / greatest(extract(epoch from case when r.events < share.events then $1 else now() - r.oldest end), 1))::float8

@@ -38,9 +38,6 @@ func (s *Handlers) CancelRunAndSkip(ctx context.Context, r handler.In[client.Can
 	if err != nil {
 		return handler.Out{}, err
 	}
-	if run.Tap {
-		return handler.Out{}, cannotCancel("%s is a tap, and a skip applies only to an event's owner: cancel the run and retry the event", run.Subscription)
-	}
 	row, _, err := s.Schema.Get(ctx, s.DB, r.Id)
 	if err == nil && row.Status != outbox.StatusSkipped {
 		_, _, err = s.decideEvent(ctx, r.Id, "", outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
@@ -51,7 +48,7 @@ func (s *Handlers) CancelRunAndSkip(ctx context.Context, r handler.In[client.Can
 	return s.cancel(ctx, run, true)
 }
 
-// runToCancel finds the event's latest run. Without a subscription, the owner's comes first.
+// runToCancel finds the event's latest run.
 func (s *Handlers) runToCancel(ctx context.Context, eventID, subscription string) (roster.Run, error) {
 	processes, err := upkeep.Processes(ctx, s.Mesh)
 	if err != nil {
@@ -60,9 +57,6 @@ func (s *Handlers) runToCancel(ctx context.Context, eventID, subscription string
 	runs := slices.DeleteFunc(roster.Runs(processes, s.Mesh.Now()), func(run roster.Run) bool {
 		return !strings.EqualFold(run.EventID, eventID) || subscription != "" && run.Subscription != subscription
 	})
-	if slices.ContainsFunc(runs, func(run roster.Run) bool { return !run.Tap }) {
-		runs = slices.DeleteFunc(runs, func(run roster.Run) bool { return run.Tap })
-	}
 	if len(runs) == 0 {
 		return roster.Run{}, cannotCancel("no process reports a running handler for this event; a report takes up to three seconds")
 	}
@@ -71,7 +65,7 @@ func (s *Handlers) runToCancel(ctx context.Context, eventID, subscription string
 		return run, err
 	}
 	if i := slices.IndexFunc(runs, func(other roster.Run) bool { return other.Subscription != run.Subscription }); i >= 0 {
-		return run, cannotCancel("the taps %s and %s both run this event: name one as the subscriber", runs[i].Subscription, run.Subscription)
+		return run, cannotCancel("%s and %s both run this event: name one as the subscriber", runs[i].Subscription, run.Subscription)
 	}
 	if !run.CanCancel {
 		return run, cannotCancel("this run cannot be cancelled: it is a batch or a webhook; wait for its Timeout, or restart process %s", run.Instance)

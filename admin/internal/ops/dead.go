@@ -94,7 +94,7 @@ func (s *Handlers) checkLetter(ctx context.Context, d *mesh.DeadLetter) error {
 	return cmp.Or(access.CheckConsumer(ctx, d.Consumer), s.CheckFailure(ctx, d.Subscription, d.Consumer))
 }
 
-// DiscardDeadLetter deletes a dead letter. An owner's event stays failed, and a tap's counts as skipped.
+// DiscardDeadLetter deletes a dead letter. A subscriber's event stays failed, and a webhook endpoint's counts as skipped.
 func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
 	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {

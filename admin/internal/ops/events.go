@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -35,17 +36,38 @@ func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEvent
 		return handler.Out{}, err
 	}
 	q.LatestFailed = p.Sort == "failed"
-	var page outbox.Page
-	if match := s.payloadMatcher(ctx, p.PayloadText); match != nil {
-		page, err = s.Schema.FindByPayload(ctx, s.DB, q, match, p.Limit, p.Cursor)
-	} else {
-		page, err = s.Schema.Find(ctx, s.DB, q, p.Limit, p.Cursor)
-	}
+	page, err := s.findEvents(ctx, q, s.payloadMatcher(ctx, p.PayloadText), cmp.Or(p.Limit, outbox.DefaultLimit), p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	items, err := reader.describeAll(page.Items...)
 	return handler.Out{Body: client.EventPage{Items: items, NextCursor: page.NextCursor, SearchedTo: render.UTC(page.SearchedTo)}}, err
+}
+
+// maxPageReads bounds the queries that fill one page. Routers have about half of the rows at most.
+const maxPageReads = 16
+
+// findEvents returns a page without the routers' handled copies, unless the query names consumers or a key. match may be nil.
+func (s *Handlers) findEvents(ctx context.Context, q outbox.Query, match func(*mesh.Event) bool, limit int, cursor string) (page outbox.Page, err error) {
+	var rows []outbox.Row
+	for range maxPageReads {
+		if match != nil {
+			page, err = s.Schema.FindByPayload(ctx, s.DB, q, match, limit, cursor)
+		} else {
+			page, err = s.Schema.Find(ctx, s.DB, q, limit-len(rows), cursor)
+		}
+		read := len(page.Items)
+		if len(q.Consumers) == 0 && q.IdempotencyKey == "" {
+			page.Items = slices.DeleteFunc(page.Items, func(r outbox.Row) bool { return handler.IsRouted(&r) })
+		}
+		rows = append(rows, page.Items...)
+		cursor = page.NextCursor
+		if err != nil || cursor == "" || len(page.Items) == read || match != nil { // a search of payloads has spent its time
+			break
+		}
+	}
+	page.Items = rows
+	return page, err
 }
 
 func stringsOf[S ~string](list []S) (texts []string) {
@@ -141,7 +163,7 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	d.Attempts = render.DeliveryLog(&row, attempts, rec)
 	d.MarkedBy = render.EventMarkedBy(&row, rec)
 	d.Records = s.failureRecords(id, rec)
-	if scope := access.ActorOf(ctx).ScopeOf(access.ViewEvents); scope != nil { // a tap may be another team's
+	if scope := access.ActorOf(ctx).ScopeOf(access.ViewEvents); scope != nil { // a webhook endpoint may be another team's
 		isOwners := func(name string) bool {
 			return rec != nil && rec.Subscription == name || s.OwnsFailure(scope, name, row.Consumer)
 		}
@@ -265,7 +287,7 @@ func EventDetailOf(e client.Event, r *outbox.Row) client.EventDetail {
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
-		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event),
+		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event), OriginalId: handler.OriginalID(&r.Event),
 		State: e.State, Running: e.Running, WaitReason: e.WaitReason, Tenant: e.Tenant, WrittenAt: e.WrittenAt,
 	}
 	if r.Headers[sibling.CommandCopy] == "" { // any outbox may hold the copy, and only the command's page hides the fields of all

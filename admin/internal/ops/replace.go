@@ -13,7 +13,6 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/saga/command"
 )
 
 const skipEventsPermission = "outbox:event:skip"
@@ -37,7 +36,7 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 	if err != nil {
 		return handler.Out{}, err
 	}
-	if original.Consumer == command.BridgeConsumer {
+	if access.CarriesCommands(original.Consumer) {
 		return handler.Out{}, &outbox.StateError{Op: outbox.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
 	}
 	if b.ContentType == "" && isJSONDocument(payload) && !json.Valid(original.Payload) && !strings.HasPrefix(original.ContentType, "text/") {

@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// Owns reports whether a scope has a subscription with all its consumers. No scope has a tap.
+// Owns reports whether a scope has a subscription with all its consumers. No scope has a webhook endpoint's queue.
 func Owns(scope access.Scope, sub *mesh.SubscriptionState) bool {
 	return scope == nil || sub.Kind == mesh.KindOwner && scope.Covers(sub.Consumers...)
 }
@@ -61,7 +61,7 @@ func outlineService(service *client.Service, own map[string]bool) {
 // that several teams share, the event's row decides.
 func (s *Handlers) checkRun(ctx context.Context, run roster.Run) error {
 	refusal := s.CheckSubscription(ctx, run.Subscription)
-	if refusal == nil || run.Tap {
+	if refusal == nil {
 		return refusal
 	}
 	row, _, err := s.Schema.Get(ctx, s.DB, run.EventID)

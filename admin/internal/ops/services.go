@@ -37,9 +37,7 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 		service.Subscriptions = append(service.Subscriptions, client.ServiceSubscription{
 			Name: sub.Name, Kind: sub.Kind, States: t.StatesInSnapshot(sub), Health: *snapshot.ToAPI(health[sub.Name]), BacklogFall: t.BacklogFall(sub.Name),
 		})
-		if sub.Kind == mesh.KindOwner {
-			service.Consumers = append(service.Consumers, sub.Consumers...)
-		}
+		service.Consumers = append(service.Consumers, sub.Consumers...)
 	}
 	for name, processes := range subview.ServiceProcesses(snap.Processes, facts.Now) {
 		all.named(name).Processes = processes
@@ -79,7 +77,7 @@ func (all services) named(name string) *client.Service {
 	return all[name]
 }
 
-// SumStates sets a service's counts to the sums over its owners, and over its taps.
+// SumStates sets a service's counts to the sums over its owners, and over its webhook queues.
 func SumStates(service *client.Service) {
 	service.States = &client.EventCounts{Listed: true}
 	service.TapStates = &client.EventCounts{}

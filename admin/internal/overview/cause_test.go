@@ -28,7 +28,7 @@ func TestIncidentsKeepTheirKeys(t *testing.T) {
 		postgres_away queue_late recurring_ahead recurring_contested recurring_late recurring_skipping recurring_undeclared recurring_wrong
 		relay_missing sagas_dead scheduled_key_held scheduled_key_taken scheduled_not_moved topic_abandoned topic_behind topic_copy_failing
 		topic_corrupt topic_declares_less topic_exhausted topic_holds_log topic_late_history topic_no_grant topic_no_relay topic_not_subscribed
-		topic_rebuilding topic_relay_failing topic_taps_only topic_unsubscribed`,
+		topic_rebuilding topic_relay_failing topic_unsubscribed`,
 	}
 	found := map[string]bool{}
 	for _, c := range everyCause(t, &subhealth.Facts{Errors: []lasterror.Report{{Role: lasterror.Relay}, {Role: lasterror.Handlers}}}) {

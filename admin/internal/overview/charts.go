@@ -123,7 +123,7 @@ func (c *chartRecorder) record(ctx context.Context, snap *snapshot.Snapshot) err
 	return nil
 }
 
-// failureCounts counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
+// failureCounts counts the overview's failing events. It returns nil while the failures at webhook endpoints, which only NATS holds, are unknown.
 func (s *Handlers) failureCounts(snap *snapshot.Snapshot) *charts.Failures {
 	if _, away := snap.Unreachable[snapshot.NATSServer]; away || s.Failures.Freshness().Stale {
 		return nil

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/text/clip"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
-	"jetmesh/saga/command"
 )
 
 // typeGroups are the failure groups of one event type at one subscription, from one outbox.
@@ -73,13 +73,13 @@ func postponedCause(groups []client.FailureGroup, subscription string) client.Ca
 	g := slices.MaxFunc(groups, func(a, b client.FailureGroup) int {
 		return cmp.Or(a.Planned-b.Planned, strings.Compare(b.Fingerprint, a.Fingerprint))
 	})
-	if g.Consumer == command.BridgeConsumer { // as in failureCause
+	if access.CarriesCommands(g.Consumer) { // as in failureCause
 		g.SampleError = ""
 	}
 	c := client.Cause{Kind: "events", Code: client.EventsWaiting, ErrorCode: eventsPostponed, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
 		Error: g.Error, SampleError: g.SampleError, SampleId: g.SampleId, Subscription: subscription, Source: g.Source,
 		Command: "events ls --status postponed --subscriber " + g.Consumer + " --type " + g.EventType}
-	if g.Subscription != "" { // "events ls" omits other outboxes' events, and those of taps
+	if g.Subscription != "" { // "events ls" omits other outboxes' events, and those of webhook endpoints
 		c.Command = "trace " + g.SampleId
 	}
 	for i := range groups {
@@ -104,7 +104,7 @@ func failureCause(groups []client.FailureGroup, subscription string, t *snapshot
 	g := slices.MaxFunc(groups, func(a, b client.FailureGroup) int {
 		return cmp.Or(a.Exhausted-b.Exhausted, a.Total-b.Total, strings.Compare(b.Fingerprint, a.Fingerprint))
 	})
-	if g.Consumer == command.BridgeConsumer { // viewing a command's errors requires the permission for commands
+	if access.CarriesCommands(g.Consumer) { // viewing a command's errors requires the permission for commands
 		g.SampleError = ""
 	}
 	c := client.Cause{Kind: "events", Code: client.EventsFailing, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType, ErrorCode: g.ErrorCode,
@@ -142,7 +142,7 @@ func failureCause(groups []client.FailureGroup, subscription string, t *snapshot
 		c.Command = "events ls --status failing --subscriber " + g.Consumer + " --type " + g.EventType
 	case g.Subscription == "":
 		c.Command = "events ls --status failing --group " + g.Fingerprint
-	case c.Exhausted > 0: // "events ls" omits other outboxes' events, and shows a tap's failures as dispatched
+	case c.Exhausted > 0: // "events ls" omits other outboxes' events, and shows an endpoint's failures as dispatched
 		c.Command = "dead ls --subscription " + g.Subscription + " --consumer " + g.Consumer + " --type " + g.EventType
 	default:
 		c.Command = "trace " + g.SampleId

@@ -194,7 +194,7 @@ func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot,
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.Totals(snap))
 		o.States = snap.States()
-		o.TapStates = t.TapStates()
+		o.TapStates = t.QueueStates()
 	} else if len(o.Subscribers) > 0 {
 		o.States = snap.StatesOf(o.Subscribers)
 	}

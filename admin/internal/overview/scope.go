@@ -87,7 +87,7 @@ func sharedCauses(snap *snapshot.Snapshot, scope access.Scope, facts *subhealth.
 	for i := range snap.Subscriptions {
 		sub := &snap.Subscriptions[i]
 		own := slices.IndexFunc(sub.Consumers, func(name string) bool { return scope.Covers(name) })
-		if sub.Kind != mesh.KindOwner || sub.Durable == nil || own < 0 || ops.Owns(scope, sub) {
+		if sub.Durable == nil || own < 0 || ops.Owns(scope, sub) {
 			continue
 		}
 		for _, c := range facts.Of(sub).Conditions {

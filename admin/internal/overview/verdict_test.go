@@ -97,7 +97,7 @@ func TestEveryCauseHasAConditionAndASourceOfAlerts(t *testing.T) {
 	own := []string{
 		"commands_overdue", "scheduled_key_taken", "scheduled_key_held", "rows_lost", "key_clash", "outbox_restored", "flow_stalled", "endpoint_awaits_resend",
 		"recurring_wrong", "recurring_ahead", "recurring_undeclared", "recurring_contested",
-		"topic_no_grant", "topic_taps_only", "topic_unsubscribed", "topic_late_history",
+		"topic_no_grant", "topic_unsubscribed", "topic_late_history",
 	}
 	needNobody := []string{"events_retrying", "events_postponed", "aggregate_blocked", "checks_unknown", "topic_behind", "topic_not_subscribed", "topic_declares_less"}
 	manual, err := os.ReadFile("../../../docs/operating/observability.md")

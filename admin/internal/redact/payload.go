@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
@@ -89,9 +90,9 @@ func ShownPayload(e *mesh.Event, fields []string) []byte {
 	return rawjson.Mask(e.Payload, fieldsFor(e.Consumer, fields))
 }
 
-// fieldsFor also hides a command's payload in the event that carries it, where it is in base64.
+// fieldsFor also hides a command's payload in the event that carries it and in a tap's copy, where it is in base64.
 func fieldsFor(consumer string, fields []string) []string {
-	if consumer != action.CommandsConsumer || len(fields) == 0 {
+	if len(fields) == 0 || consumer != action.CommandsConsumer && !taps.IsConsumerOn(consumer, action.CommandsConsumer) {
 		return fields
 	}
 	return append(slices.Clip(fields), "payload")

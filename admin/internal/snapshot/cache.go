@@ -15,9 +15,11 @@ import (
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -85,6 +87,7 @@ type Snapshot struct {
 	recountAt        time.Time
 
 	Subscriptions []mesh.SubscriptionState
+	Taps          taps.All
 	Processes     []roster.Process
 	Runs          []roster.Run // the running handlers, the longest first
 	Endpoints     []client.WebhookEndpoint
@@ -291,6 +294,9 @@ func (c *Cache) readNATS(ctx context.Context, snap *Snapshot) error {
 				return problem.ErrUnavailable
 			}
 			return storeOnSuccess(&snap.Subscriptions)(c.deps.Mesh.Subscriptions(ctx))
+		},
+		func(ctx context.Context) error {
+			return storeOnSuccess(&snap.Taps)(meshaccess.Engine(c.deps.Mesh).Registry.Taps(ctx))
 		},
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.Processes)(upkeep.Processes(ctx, c.deps.Mesh))

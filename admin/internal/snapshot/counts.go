@@ -176,7 +176,7 @@ func addCounts(sum *client.Counts, c client.Counts) {
 func (s *Snapshot) Owners() map[string]string {
 	owners := map[string]string{}
 	for i := range s.Subscriptions {
-		if sub := &s.Subscriptions[i]; sub.Kind == mesh.KindOwner && sub.Durable != nil {
+		if sub := &s.Subscriptions[i]; sub.Durable != nil {
 			for _, consumer := range sub.Consumers {
 				owners[consumer] = sub.Name
 			}

@@ -35,12 +35,11 @@ const (
 
 // An Explainer tells the states of events for one request, and why they wait. It sends no query.
 type Explainer struct {
-	snap       *Snapshot
-	actor      access.Actor
-	facts      func() *subhealth.Facts
-	onlyTapped func() map[string]bool
-	runs       map[string]roster.Run // by event id: its owner's longest run
-	owners     map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
+	snap   *Snapshot
+	actor  access.Actor
+	facts  func() *subhealth.Facts
+	runs   map[string]roster.Run // by event id: its owner's longest run
+	owners map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
 }
 
 // An owner is a subscription, with what may keep its events waiting.
@@ -57,11 +56,8 @@ type owner struct {
 func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explainer {
 	x := &Explainer{snap: s, actor: access.ActorOf(ctx), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
-	x.onlyTapped = sync.OnceValue(s.onlyTapped)
 	for _, run := range slices.Backward(s.Runs) {
-		if !run.Tap {
-			x.runs[run.EventID] = run
-		}
+		x.runs[run.EventID] = run
 	}
 	return x
 }
@@ -141,8 +137,8 @@ func (x *Explainer) reason(r *outbox.Row, wait eventstate.StoredWait, o *owner) 
 		return client.WaitReason{Code: unknown, Text: "NATS does not answer. The event is safe in Postgres."}
 	case relayMissing && r.Status == outbox.StatusPending:
 		return client.WaitReason{Code: noRelay, Text: "No relay is active to send it."}
-	case o == nil && x.onlyTapped()[r.Consumer]:
-		return client.WaitReason{Code: queued, Text: "It waits for its turn to be sent to the taps and webhook endpoints of " + r.Consumer + "."}
+	case o == nil && x.snap.needsNoOwner(r):
+		return client.WaitReason{Code: queued, Text: "Only taps or webhook endpoints listen to " + r.Consumer + ", so the relay is about to settle it."}
 	case o == nil:
 		return client.WaitReason{Code: noSubscription, Text: "No service has subscribed as " + r.Consumer + " yet."}
 	}
@@ -166,18 +162,12 @@ func (x *Explainer) reason(r *outbox.Row, wait eventstate.StoredWait, o *owner) 
 	return x.place(r, o)
 }
 
-// onlyTapped returns the consumers whose events the relay sends without an owner. It waits for an owner that has lost its
-// durable.
-func (s *Snapshot) onlyTapped() map[string]bool {
-	tapped, owned := map[string]bool{}, map[string]bool{}
-	for i := range s.Subscriptions {
-		sub := &s.Subscriptions[i]
-		for _, consumer := range sub.Consumers {
-			owned[consumer] = owned[consumer] || sub.Kind == mesh.KindOwner
-			tapped[consumer] = !owned[consumer] && (tapped[consumer] || sub.Durable != nil)
-		}
-	}
-	return tapped
+// needsNoOwner reports whether the relay settles a row without an owner. It waits for an owner that has lost its durable,
+// and for the subscriber of a published event.
+func (s *Snapshot) needsNoOwner(r *outbox.Row) bool {
+	owns := func(sub mesh.SubscriptionState) bool { return slices.Contains(sub.Consumers, r.Consumer) }
+	written := r.ID != "" && r.Headers[mesh.PublishedIDHeader] == ""
+	return written && len(s.Taps.Of(r.Consumer)) > 0 && !slices.ContainsFunc(s.Subscriptions, owns)
 }
 
 func behind(head string) client.WaitReason {
@@ -296,7 +286,7 @@ func (x *Explainer) ownerOf(consumer string) *owner {
 		return o
 	}
 	i := slices.IndexFunc(x.snap.Subscriptions, func(sub mesh.SubscriptionState) bool {
-		return sub.Kind == mesh.KindOwner && sub.Durable != nil && slices.Contains(sub.Consumers, consumer)
+		return sub.Durable != nil && slices.Contains(sub.Consumers, consumer)
 	})
 	if i >= 0 {
 		sub := &x.snap.Subscriptions[i]

@@ -50,7 +50,7 @@ func (c *Cache) lettersOfOwners(ctx context.Context, ids []string) (found []mesh
 		if err != nil {
 			return nil, err
 		}
-		letters = slices.DeleteFunc(letters, func(d mesh.DeadLetter) bool { return c.deps.Failures.IsTap(d.Subscription) })
+		letters = slices.DeleteFunc(letters, func(d mesh.DeadLetter) bool { return c.deps.Failures.IsQueue(d.Subscription) })
 		if len(letters) > 0 {
 			latest := letters[len(letters)-1]
 			latest.Payload = nil

@@ -149,7 +149,7 @@ func (s *Snapshot) sumOf(r *rowStates, consumers []string) *client.EventCounts {
 	return r.States(consumers, s.Processes)
 }
 
-// States returns the counts of a subscription: an owner's from the rows of this outbox, and a tap's from its messages,
+// States returns the counts of a subscription: an owner's from the rows of this outbox, and a queue's from its messages,
 // which are in c. It returns nil if the subscription is removed, or its counts are unknown.
 func (t *Tally) States(sub *mesh.SubscriptionState, c client.Counts) *client.EventCounts {
 	switch {
@@ -158,7 +158,7 @@ func (t *Tally) States(sub *mesh.SubscriptionState, c client.Counts) *client.Eve
 	case sub.Kind == mesh.KindOwner:
 		return t.snap.sumOf(t.snap.rows, sub.Consumers)
 	}
-	return t.statesOfTap(sub.Name, c)
+	return t.statesOfQueue(sub.Name, c)
 }
 
 // StatesInSnapshot is [Tally.States] for a durable of the snapshot.
@@ -169,12 +169,12 @@ func (t *Tally) StatesInSnapshot(sub *mesh.SubscriptionState) *client.EventCount
 	return t.States(sub, t.Counts(sub.Name, int(sub.Durable.Undelivered()), sub.Durable.AckPending))
 }
 
-func (t *Tally) statesOfTap(name string, c client.Counts) *client.EventCounts {
+func (t *Tally) statesOfQueue(name string, c client.Counts) *client.EventCounts {
 	return subview.StatesInNATS(name, c, t.snap.Runs, t.snap.Processes)
 }
 
-// TapStates sums up the counts of all taps and webhook queues.
-func (t *Tally) TapStates() *client.EventCounts {
+// QueueStates sums up the counts of all webhook queues.
+func (t *Tally) QueueStates() *client.EventCounts {
 	backlogs := t.snap.Backlogs()
 	for i := range t.snap.Subscriptions {
 		if sub := &t.snap.Subscriptions[i]; sub.Kind == mesh.KindOwner {
@@ -183,7 +183,7 @@ func (t *Tally) TapStates() *client.EventCounts {
 	}
 	sum := &client.EventCounts{Incomplete: t.partial}
 	for name, b := range backlogs {
-		subview.AddStates(sum, t.statesOfTap(name, t.Counts(name, b.Undelivered, b.Unacked)))
+		subview.AddStates(sum, t.statesOfQueue(name, t.Counts(name, b.Undelivered, b.Unacked)))
 	}
 	return sum
 }

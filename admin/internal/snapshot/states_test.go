@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -53,13 +54,23 @@ func TestLaggingSubscriberCapsOnlyItsOwnCount(t *testing.T) {
 func TestEventForTapsAloneLacksNoSubscriber(t *testing.T) {
 	snap := Snapshot{At: time.Now(), Subscriptions: []mesh.SubscriptionState{
 		{Name: "lost", Kind: mesh.KindOwner, Consumers: []string{"claimed"}},
-		{Name: "stats", Kind: mesh.KindTap, Consumers: []string{"tapped", "claimed"}, Durable: &mesh.Durable{}},
-		{Name: "removed", Kind: mesh.KindTap, Consumers: []string{"tapped", "left"}},
 	}}
+	types := map[string]time.Time{mesh.AnyType: time.Now()}
+	snap.Taps = taps.All{
+		"stats-on-tapped": {Source: "tapped", Types: types}, "stats-on-claimed": {Source: "claimed", Types: types},
+		"removed-on-left": {Source: "left", RemovedAt: time.Now()},
+	}
 	x := snap.Explainer(t.Context(), nil)
+	codeOf := func(e mesh.Event) string {
+		_, _, why := x.Explain(&outbox.Row{Event: e, Status: outbox.StatusPending}, eventstate.StoredWait{})
+		return string(why.Code)
+	}
 	for consumer, want := range map[string]string{"tapped": queued, "claimed": noSubscription, "left": noSubscription, "other": noSubscription} {
-		if _, _, why := x.Explain(&outbox.Row{Event: mesh.Event{Consumer: consumer}, Status: outbox.StatusPending}, eventstate.StoredWait{}); why.Code != want {
-			t.Errorf("%s: got %+v, want the code %s", consumer, why, want)
+		if got := codeOf(mesh.Event{ID: "1", Consumer: consumer}); got != want {
+			t.Errorf("%s: got %s, want %s", consumer, got, want)
 		}
+	}
+	if got := codeOf(mesh.Event{ID: "1", Consumer: "tapped", Headers: map[string]string{mesh.PublishedIDHeader: "2"}}); got != noSubscription {
+		t.Errorf("got %s for the copy of a published event, want %s", got, noSubscription)
 	}
 }

@@ -83,7 +83,7 @@ func (f *forest) attach(n *client.TraceNode) {
 	id, tap, _ := strings.Cut(parent.Id, "/")
 	parent.Kind = client.TraceNodeMissing
 	parent.RecordId = id
-	// A tap's success is stored nowhere, so only the events that it wrote show that it ran.
+	// In old releases a tap had no rows, so only the events that it wrote show that it ran.
 	if owner := f.byID[handlerNodeID(lineage.Cause{ID: id})]; tap != "" && owner != nil && owner.Kind == client.TraceNodeHandler {
 		parent.Kind = client.TraceNodeHandler
 		parent.Name = tap

@@ -8,19 +8,21 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
-	"jetmesh/saga/command"
 )
 
 // rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It
@@ -56,12 +58,36 @@ func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, 
 			return nil, err
 		}
 	}
+	if rows, err = t.withTapCopies(ctx, rows); err != nil {
+		return nil, err
+	}
+	rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return handler.IsRouted(&r) && r.ID != t.id && r.IdempotencyKey != t.id })
 	slices.SortFunc(rows, func(a, b outbox.Row) int { return cmp.Compare(b.Seq, a.Seq) })
 	rows = slices.CompactFunc(rows, func(a, b outbox.Row) bool { return a.Seq == b.Seq })
 	if !access.ActorOf(ctx).May(access.ViewCommands) { // drop events that carry commands; Trace reports that commands are withheld
-		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Consumer == command.BridgeConsumer })
+		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return access.CarriesCommands(r.Consumer) })
 	}
 	return rows[:min(len(rows), maxEvents)], nil
+}
+
+// withTapCopies adds the taps' copies of the rows that were found by id or key. A search by aggregate or trace finds
+// the copies itself.
+func (t *tracer) withTapCopies(ctx context.Context, rows []outbox.Row) ([]outbox.Row, error) {
+	all := t.s.Snapshots.Peek().Taps
+	for i := 0; i < len(rows) && len(rows) < maxEvents; i++ {
+		if rows[i].AggregateID == t.id || rows[i].TraceID == t.id {
+			continue
+		}
+		for _, consumer := range all.Of(rows[i].Consumer) {
+			row, _, err := t.s.Schema.Get(ctx, t.s.DB, taps.CopyID(uuid.MustParse(rows[i].ID), consumer).String())
+			if err == nil {
+				rows = append(rows, row)
+			} else if !errors.Is(err, outbox.ErrNotFound) {
+				return nil, err
+			}
+		}
+	}
+	return rows, nil
 }
 
 // events adds each event's history.
@@ -92,12 +118,15 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if id := published.IDOf(&r.Event); id != "" {
 		details["publishedId"] = id
 	}
+	if id := handler.OriginalID(&r.Event); id != "" {
+		details["originalId"] = id
+	}
 	if r.Status == outbox.StatusFailed && r.NextRetryAt != nil {
 		details["nextRetryAt"] = r.NextRetryAt.UTC()
 	}
 	add("", [3]int{0, stepWritten}, r.CreatedAt, traceItem{Kind: "event", SagaId: t.writers[r.ID], Status: outbox.StatusPending, Details: details,
 		Summary: t.writtenSummary(r)})
-	if r.PublishedAt != nil {
+	if r.PublishedAt != nil && (!r.Unowned || r.StreamSeq > 0) { // an event without an owner needs no message
 		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: "sent to NATS"})
 	}
 	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
@@ -214,10 +243,10 @@ func omittedAttempts(next *client.Attempt, subscription string) traceItem {
 		Summary: quantity.Phrase(next.OmittedBefore, "failed attempt is", "failed attempts are") + " not kept"}
 }
 
-// chain returns the key under which a subscription's trace items keep their causal order: its name for a tap, and ""
-// for an owner.
+// chain returns the key under which a subscription's trace items keep their causal order: its name for a webhook
+// queue, and "" for an owner.
 func (t *tracer) chain(subscription string) string {
-	if t.s.Failures.IsTap(subscription) {
+	if t.s.Failures.IsQueue(subscription) {
 		return subscription
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -12,11 +13,12 @@ import (
 
 // One request may be about many things, as an import is. An id's own steps are its records, and all that they caused.
 
-// markOwn takes the records found so far as the id's own. A copy stands for its published event.
+// markOwn takes the records found so far as the id's own. A copy stands for its original.
 func (c *collector) markOwn() {
 	for id, r := range c.written {
 		c.own[id] = true
 		c.own[published.IDOf(&r.Event)] = true
+		c.own[handler.OriginalID(&r.Event)] = true
 	}
 	for id := range c.log {
 		c.own[id] = true

@@ -22,9 +22,9 @@ func postponedAmong(ctx context.Context, s *handler.Deps, rows []outbox.Row) (ma
 	return ids, err
 }
 
-// markPostponed sets details.planned on the items that say retrying only because of postponements. failsAtTap reports
-// whether an event is retrying or exhausted at a tap.
-func (t *tracer) markPostponed(ctx context.Context, rows []outbox.Row, failsAtTap func(id string) bool) error {
+// markPostponed sets details.planned on the items that say retrying only because of postponements. failsAtEndpoint reports
+// whether an event is retrying or exhausted at a webhook endpoint.
+func (t *tracer) markPostponed(ctx context.Context, rows []outbox.Row, failsAtEndpoint func(id string) bool) error {
 	postponed, err := postponedAmong(ctx, t.s.Deps, rows)
 	onlyPostponed := map[string]bool{} // by published event: whether that holds for all its retrying copies
 	for i := range t.items {
@@ -39,7 +39,7 @@ func (t *tracer) markPostponed(ctx context.Context, rows []outbox.Row, failsAtTa
 	}
 	for i := range t.items {
 		it := &t.items[i]
-		planned := postponed[it.EventId] && !failsAtTap(it.EventId) || onlyPostponed[it.EventId]
+		planned := postponed[it.EventId] && !failsAtEndpoint(it.EventId) || onlyPostponed[it.EventId]
 		if it.Kind == "event" && it.Details["state"] == eventstate.Retrying && planned {
 			it.Details["planned"] = true
 		}

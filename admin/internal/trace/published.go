@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/admin/internal/handler"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -108,7 +109,9 @@ func (t *tracer) writtenSummary(r *outbox.Row) string {
 	id := published.IDOf(&r.Event)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch {
+	switch original := handler.OriginalID(&r.Event); {
+	case original != "":
+		return "copied: " + what + notDecoded(r.ContentType) + ", from event " + original
 	case id == "":
 		return "written: " + what + notDecoded(r.ContentType)
 	case t.subjects[id] != "":

@@ -12,7 +12,6 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/outbox"
-	"jetmesh/saga/command"
 )
 
 // scheduled adds the matching scheduled events, and returns their number. Call it after the outbox's events were added,
@@ -35,7 +34,7 @@ func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 			t.markIncomplete(fmt.Sprintf("scheduled events beyond the earliest %d", maxEvents))
 		}
 		for i := range page.Items {
-			if r := &page.Items[i]; t.subjects[r.ID] == "" && (r.Consumer != command.BridgeConsumer || access.ActorOf(ctx).May(access.ViewCommands)) {
+			if r := &page.Items[i]; t.subjects[r.ID] == "" && (!access.CarriesCommands(r.Consumer) || access.ActorOf(ctx).May(access.ViewCommands)) {
 				t.addScheduled(r)
 				n++
 			}

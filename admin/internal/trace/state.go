@@ -12,7 +12,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -20,18 +19,17 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A stalledTap is a tap or webhook queue that is not taking events now. An event that its owner has handled may still
-// be waiting there.
-type stalledTap struct {
+// A stalledQueue is the queue of a webhook endpoint that is not taking events now. An event that its owner has handled
+// may still be waiting there.
+type stalledQueue struct {
 	subscription, name string
-	reason             string // why the tap takes no events, such as "is paused"
+	reason             string // why the endpoint takes no events, such as "is paused"
 	wants              func(*outbox.Row) bool
 	endpointID         string
-	durable            *mesh.Durable // the tap's durable; nil for a webhook queue
 }
 
-// states adds an item for each stalled tap at which an event is still waiting, and sets each event's state to its worst
-// state at any subscription. Call it after the failure records and webhook deliveries were added.
+// states adds an item for each stalled queue at which an event is still waiting, and sets each event's state to its worst
+// state at its owner and its endpoints. Call it after the failure records and webhook deliveries were added.
 func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 	answered, worst := map[[2]string]bool{}, map[string]string{}
 	for i := range t.items {
@@ -47,24 +45,24 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 			answered[[2]string{it.EventId, it.Subscription}] = true
 		}
 	}
-	taps, err := t.stalledTaps(ctx, rows)
+	queues, err := t.stalledQueues(ctx, rows)
 	if fatal := t.ignoreOutage(err, "webhook endpoints"); fatal != nil {
 		return fatal
 	}
-	for _, tap := range taps {
-		holds, err := t.backlogOf(ctx, &tap)
+	for _, queue := range queues {
+		holds, err := t.backlogOf(ctx, &queue)
 		if err != nil { // doctor reports a missing stream
 			t.markIncomplete("webhook queues")
 			break
 		}
 		for i := range rows {
-			if r := &rows[i]; r.PublishedAt != nil && tap.wants(r) && holds(r) && !answered[[2]string{r.ID, tap.subscription}] {
+			if r := &rows[i]; queue.wants(r) && holds(r) && !answered[[2]string{r.ID, queue.subscription}] {
 				worst[r.ID] = cmp.Or(worst[r.ID], "pending")
 				t.add([]orderedItem{{traceItem: traceItem{
-					At: r.PublishedAt.UTC(), Kind: "record", EventId: r.ID, Subscription: tap.subscription, Status: outbox.StatusPending,
-					Summary: fmt.Sprintf("pending at %s, which %s", tap.name, tap.reason),
-					Details: map[string]any{"waitsFor": tap.name, "why": tap.reason, "endpointId": tap.endpointID,
-						displayText: fmt.Sprintf("waiting at %s, which %s", tap.name, tap.reason)},
+					At: routedAt(r).UTC(), Kind: "record", EventId: r.ID, Subscription: queue.subscription, Status: outbox.StatusPending,
+					Summary: fmt.Sprintf("pending at %s, which %s", queue.name, queue.reason),
+					Details: map[string]any{"waitsFor": queue.name, "why": queue.reason, "endpointId": queue.endpointID,
+						displayText: fmt.Sprintf("waiting at %s, which %s", queue.name, queue.reason)},
 				}}})
 			}
 		}
@@ -84,26 +82,26 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 // stateReplaced is the state of a skipped event in whose place an edited copy was written.
 const stateReplaced = "replaced"
 
-// stateOfEvent combines the row's status with the event's worst state at a tap, which is "" if no tap has anything left
-// to do.
-func stateOfEvent(r *outbox.Row, atTaps string) string {
+// stateOfEvent combines the row's status with the event's worst state at a webhook endpoint, which is "" if none has
+// anything left to do.
+func stateOfEvent(r *outbox.Row, atEndpoints string) string {
 	switch {
-	case atTaps == "exhausted", r.Status == outbox.StatusFailed && r.NextRetryAt == nil:
+	case atEndpoints == "exhausted", r.Status == outbox.StatusFailed && r.NextRetryAt == nil:
 		return "exhausted"
-	case atTaps == "retrying", r.Status == outbox.StatusFailed:
+	case atEndpoints == "retrying", r.Status == outbox.StatusFailed:
 		return "retrying"
 	case r.ReplacedBy() != "":
-		return cmp.Or(atTaps, stateReplaced)
+		return cmp.Or(atEndpoints, stateReplaced)
 	case r.Held:
 		return "held"
 	case r.Status == outbox.StatusDispatching:
 		return "in flight"
 	case r.Status == outbox.StatusDispatched && r.Unowned:
-		return cmp.Or(atTaps, "taps only")
+		return cmp.Or(atEndpoints, "taps only")
 	case r.Status == outbox.StatusDispatched:
-		return cmp.Or(atTaps, "handled")
+		return cmp.Or(atEndpoints, "handled")
 	}
-	return cmp.Or(atTaps, r.Status)
+	return cmp.Or(atEndpoints, r.Status)
 }
 
 // stateOfStatus returns the word that a trace shows for the status of a row or a failure record.
@@ -130,31 +128,12 @@ func generationSuffix(n int) string {
 	return fmt.Sprintf(" in generation %d", n)
 }
 
-// stalledTaps lists the disabled, paused or failing endpoints that receive any of the rows, and the taps that are
-// paused or have no running process.
-func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
+// stalledQueues lists the disabled, paused or failing endpoints that receive any of the rows.
+func (t *tracer) stalledQueues(ctx context.Context, rows []outbox.Row) (queues []stalledQueue, err error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
 	snap := t.s.Snapshots.Peek()
-	runs := subview.ProcessesBySubscription(snap.Processes)
-	for i := range snap.Subscriptions {
-		d := snap.Subscriptions[i].Durable
-		if d == nil || d.Kind != mesh.KindTap {
-			continue
-		}
-		tap := stalledTap{subscription: d.Subscription, name: d.Subscription, durable: d, wants: func(r *outbox.Row) bool { return slices.Contains(d.Consumers, r.Consumer) }}
-		switch {
-		case !access.ActorOf(ctx).May("outbox:subscription:view"):
-		case d.Paused:
-			tap.reason = "is paused"
-		case d.Waiting == 0 && len(runs[d.Subscription]) == 0:
-			tap.reason = "has no running process"
-		}
-		if tap.reason != "" {
-			taps = append(taps, tap)
-		}
-	}
 	reasons := map[string]string{}
 	for i := range snap.Endpoints {
 		switch e := &snap.Endpoints[i]; {
@@ -167,35 +146,44 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		}
 	}
 	if len(reasons) == 0 || !access.ActorOf(ctx).May(access.ViewEndpoints) {
-		return taps, nil
+		return nil, nil
 	}
 	all, err := t.s.Endpoints.Current(ctx)
 	for _, e := range all {
 		wants := func(r *outbox.Row) bool {
-			return slices.Contains(e.Consumers, r.Consumer) && e.Wants(&r.Event) && r.PublishedAt != nil && !r.PublishedAt.Before(e.CreatedAt)
+			return slices.Contains(e.Consumers, r.Consumer) && e.Wants(&r.Event) && !routedAt(r).Before(e.CreatedAt)
 		}
-		if reasons[e.ID] == "" || e.Owner || len(taps) >= maxLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
+		if reasons[e.ID] == "" || e.Owner || len(queues) >= maxLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
 			continue
 		}
-		taps = append(taps, stalledTap{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID})
+		queues = append(queues, stalledQueue{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID})
 	}
-	return taps, err
+	return queues, err
+}
+
+// routedAt estimates when the endpoints got an event. They do not wait until it is sent to its owner. The result is zero
+// for an event that was settled without being sent.
+func routedAt(r *outbox.Row) time.Time {
+	switch {
+	case r.PublishedAt != nil:
+		return *r.PublishedAt
+	case r.Status == outbox.StatusPending:
+		return r.CreatedAt
+	}
+	return time.Time{}
 }
 
 // routingSlack allows for the delay between an event's publication and its copy in a queue, and for clock skew.
 const routingSlack = time.Minute
 
-// backlogOf returns a function that reports whether an event lies within a tap's backlog. Such an event may still have
+// backlogOf returns a function that reports whether an event lies within a queue's backlog. Such an event may still have
 // been acked already.
-func (t *tracer) backlogOf(ctx context.Context, tap *stalledTap) (func(*outbox.Row) bool, error) {
-	if d := tap.durable; d != nil {
-		return func(r *outbox.Row) bool { return uint64(r.StreamSeq) > d.Delivered }, nil
-	}
+func (t *tracer) backlogOf(ctx context.Context, queue *stalledQueue) (func(*outbox.Row) bool, error) {
 	names := hookstream.Of(t.s.Mesh.Names)
 	stream, err := t.s.Mesh.Open(ctx, names.Queues())
 	var oldest *jetstream.RawStreamMsg
 	if err == nil {
-		oldest, err = streamread.First(ctx, stream, names.QueueSubject(tap.subscription), 1)
+		oldest, err = streamread.First(ctx, stream, names.QueueSubject(queue.subscription), 1)
 	}
-	return func(r *outbox.Row) bool { return oldest != nil && oldest.Time.Before(r.PublishedAt.Add(routingSlack)) }, err
+	return func(r *outbox.Row) bool { return oldest != nil && oldest.Time.Before(routedAt(r).Add(routingSlack)) }, err
 }

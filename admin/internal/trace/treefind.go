@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh"
@@ -136,12 +137,12 @@ func (c *collector) findCauses(ctx context.Context, traceID string) error {
 	return nil
 }
 
-// missingCause returns the latest id that a record of a trace names as its cause or published event, and that was
+// missingCause returns the latest id that a record of a trace names as its cause or original, and that was
 // neither found nor tried. It returns "" if there is none.
 func (c *collector) missingCause(traceID string) (latest string) {
 	consider := func(e *mesh.Event) {
 		cause, _ := lineage.Split(e.TraceState)
-		for _, id := range []string{cause.ID, published.IDOf(e)} {
+		for _, id := range []string{cause.ID, published.IDOf(e), handler.OriginalID(e)} {
 			_, written := c.written[id]
 			_, inLog := c.log[id]
 			_, isCommand := c.commands[id]
@@ -170,7 +171,7 @@ func (c *collector) note(by selector, id, traceID string, at time.Time) {
 
 func (c *collector) addRows(by selector, rows ...outbox.Row) {
 	for _, r := range rows {
-		if r.Consumer != command.BridgeConsumer || c.mayCommands {
+		if !access.CarriesCommands(r.Consumer) || c.mayCommands {
 			r.Payload = nil
 			c.written[r.ID] = r
 			c.note(by, r.ID, r.TraceID, r.CreatedAt)

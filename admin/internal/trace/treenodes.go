@@ -9,9 +9,11 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -22,10 +24,10 @@ import (
 // maxErrorText bounds the error of a step.
 const maxErrorText = 300
 
-// nodes converts the records to steps. A published event's copies become its handlers.
+// nodes converts the records to steps. An event's copies become its handlers.
 func (c *collector) nodes() (nodes []client.TraceNode) {
 	if _, fresh := c.s.Failures.Of(""); len(c.written) > 0 && fresh.Stale {
-		c.markIncomplete("the latest failures of taps")
+		c.markIncomplete("the latest failures of webhook endpoints")
 	}
 	originals := map[string]string{} // by copy; an erased copy has lost the header that names its published event
 	for _, e := range c.log {
@@ -34,8 +36,10 @@ func (c *collector) nodes() (nodes []client.TraceNode) {
 		}
 	}
 	for _, r := range c.written {
-		if _, made := c.commands[r.ID]; !made { // a command replaces the event that carried it
-			nodes = append(nodes, c.rowNodes(&r, cmp.Or(published.IDOf(&r.Event), originals[r.ID]))...)
+		_, made := c.commands[r.ID] // a command replaces the event that carried it
+		if !made && (!handler.IsRouted(&r) || c.matches[r.ID]) {
+			first := c.firstOriginal(r)
+			nodes = append(nodes, c.rowNodes(&r, &first, cmp.Or(published.IDOf(&first.Event), originals[first.ID]))...)
 		}
 	}
 	for _, e := range c.log {
@@ -45,6 +49,17 @@ func (c *collector) nodes() (nodes []client.TraceNode) {
 		nodes = append(nodes, c.commandNodes(&cmd)...)
 	}
 	return nodes
+}
+
+// firstOriginal follows a tap's copy back to the row that is no such copy, or whose original was not found.
+func (c *collector) firstOriginal(r outbox.Row) outbox.Row {
+	for {
+		original, found := c.written[handler.OriginalID(&r.Event)]
+		if !found || original.Seq >= r.Seq { // a writer in SQL can store any header
+			return r
+		}
+		r = original
+	}
 }
 
 func (c *collector) eventNode(e *mesh.Event, at time.Time) client.TraceNode {
@@ -79,9 +94,11 @@ func (c *collector) waits(handler *client.TraceNode, written time.Time) {
 	handler.WaitedMs = render.Millis(max(c.s.Now().Sub(written), 0))
 }
 
-// rowNodes returns an event and its handlers. Of a copy whose published event was found, it returns only the handlers.
-func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.TraceNode) {
-	event := c.eventNode(&r.Event, r.CreatedAt)
+// rowNodes returns an event and its handlers. Of a copy whose original was found, it returns only the handlers. first is
+// the row's [collector.firstOriginal].
+func (c *collector) rowNodes(r, first *outbox.Row, publishedID string) (nodes []client.TraceNode) {
+	event := c.eventNode(taps.Original(&first.Event), first.CreatedAt)
+	event.RecordId = first.ID // the copies stand in for an original that is purged
 	if r.Status == outbox.StatusScheduled {
 		event.State = outbox.StatusScheduled
 		event.NotBefore = r.NotBefore.UTC()
@@ -90,15 +107,14 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 		}
 		return []client.TraceNode{event, handlerNode(&event, r.ID, r.Consumer, outbox.StatusScheduled)}
 	}
-	original, isCopy := c.log[publishedID]
-	if isCopy {
+	if original, found := c.log[publishedID]; found {
 		event = c.eventNode(&original.Event, original.CreatedAt)
-	} else {
+	} else if _, isCommand := c.commands[event.Id]; first.ID == r.ID && !isCommand {
 		nodes = append(nodes, event)
 	}
 	owner := handlerNode(&event, r.ID, r.Consumer, stateOfEvent(r, ""))
 	owner.Failures = r.RetryCount
-	owner.Matches = isCopy && c.matches[r.ID]
+	owner.Matches = event.Id != r.ID && c.matches[r.ID]
 	owner.Own = c.own[r.ID]
 	switch {
 	case r.StartedAt != nil && r.Attempt > 0:
@@ -113,20 +129,20 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 	nodes = append(nodes, owner)
 	records, _ := c.s.Failures.Of(r.ID)
 	for i := range records {
-		if rec := &records[i]; c.s.Failures.IsTap(rec.Subscription) {
-			tap := handlerNode(&event, r.ID, cmp.Or(c.endpoints[rec.Subscription], rec.Subscription), stateOfStatus(rec.Status, rec.Exhausted))
-			tap.Id = handlerNodeID(lineage.Cause{ID: r.ID, Tap: rec.Subscription})
-			tap.Tap = true
-			tap.Failures = rec.RetryCount
+		if rec := &records[i]; c.s.Failures.IsQueue(rec.Subscription) {
+			endpoint := handlerNode(&event, r.ID, cmp.Or(c.endpoints[rec.Subscription], rec.Subscription), stateOfStatus(rec.Status, rec.Exhausted))
+			endpoint.Id = handlerNodeID(lineage.Cause{ID: r.ID, Tap: rec.Subscription})
+			endpoint.Tap = true
+			endpoint.Failures = rec.RetryCount
 			if rec.Status == mesh.RecordFailed {
-				tap.ErrorCode = rec.ErrorCode
-				tap.Error = clip.Text(rec.ErrorMessage, maxErrorText)
+				endpoint.ErrorCode = rec.ErrorCode
+				endpoint.Error = clip.Text(rec.ErrorMessage, maxErrorText)
 			}
 			if n := len(rec.Attempts); n > 0 {
-				ran(&tap, event.At, rec.Attempts[n-1].StartedAt, rec.Attempts[n-1].Duration)
+				ran(&endpoint, event.At, rec.Attempts[n-1].StartedAt, rec.Attempts[n-1].Duration)
 			}
-			nodes = append(nodes, tap)
-			nodes = append(nodes, functionNodes(&tap, event.At, rec)...)
+			nodes = append(nodes, endpoint)
+			nodes = append(nodes, functionNodes(&endpoint, event.At, rec)...)
 		} else {
 			nodes = append(nodes, functionNodes(&owner, event.At, rec)...)
 		}

@@ -1,3 +1,3 @@
 // Package webhooks has the handlers for webhook endpoints, their deliveries, replays to them, and the catalog of
-// event types. Package hooktaps does the background work for endpoints.
+// event types. Package hookkeeper does the background work for endpoints.
 package webhooks

@@ -208,7 +208,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, warnings...)}, nil
 }
 
-// DeleteWebhookEndpoint deletes an endpoint. Package hooktaps deletes its queue or durable.
+// DeleteWebhookEndpoint deletes an endpoint. Package hookkeeper deletes its queue or durable.
 func (s *Handlers) DeleteWebhookEndpoint(ctx context.Context, r handler.In[client.DeleteWebhookEndpointParams, handler.None]) (handler.Out, error) {
 	old, st, err := s.matchCreatedEndpoint(ctx, r.Id, r.Params.IfMatch)
 	if err != nil {

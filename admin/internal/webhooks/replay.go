@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/hooktaps"
+	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clockskew"
@@ -97,7 +97,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		return handler.Out{}, err
 	}
 	b, name := r.Body, endpoints.SubscriptionOf(e.ID)
-	to, selection := cmp.Or(b.To, s.Mesh.Now().Add(clockskew.Servers)), hooktaps.SelectionOf(&e)
+	to, selection := cmp.Or(b.To, s.Mesh.Now().Add(clockskew.Servers)), hookkeeper.SelectionOf(&e)
 	if b.MissedOnly {
 		if e.Undecided() {
 			return handler.Out{}, problem.New(409, problem.CodeTransition, "nobody has chosen the endpoint's tenants: run `jetmesh webhooks update "+e.ID+"` with --tenant NAME or --all-tenants")
@@ -105,7 +105,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		if b.FailedOnly {
 			return handler.Out{}, &mesh.FieldError{Field: "missedOnly", Reason: "cannot be given with failedOnly: leave out one of the two"}
 		}
-		selection = hooktaps.MissedBy(&e)
+		selection = hookkeeper.MissedBy(&e)
 		if b.To.IsZero() && !st.Unsent.ChosenAt.IsZero() {
 			to = st.Unsent.ChosenAt.Add(clockskew.Servers)
 		}
@@ -116,7 +116,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	doc := jobs.Job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
 	selected := func(take func(jobs.Target) error) error {
 		for _, consumer := range e.Consumers {
-			err := hooktaps.EachWritten(ctx, s.Operator, consumer, b.From, to, selection, func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
+			err := hookkeeper.EachWritten(ctx, s.Operator, consumer, b.From, to, selection, func(id string) error { return take(jobs.Target{ID: id, Subscription: name}) })
 			if err != nil {
 				return err
 			}
@@ -137,7 +137,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	withoutCopy := 0
 	if u := st.Unsent; !b.FailedOnly {
 		doc.Period = &jobs.Period{Endpoint: e.ID, CoversMissed: !u.ChosenAt.IsZero() && !b.From.After(u.TenantsSince) && !to.Before(u.ChosenAt)}
-		if withoutCopy, err = hooktaps.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
+		if withoutCopy, err = hookkeeper.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
 			return handler.Out{}, err
 		}
 	}

@@ -115,11 +115,11 @@ func Run(ctx context.Context, cfg Config) Report {
 	if e.m != nil {
 		findings = append(findings, e.run(ctx, checkSubscriptions)...)
 		e.excuseDeadSagaEvents(findings)
+		e.adviseOnCopies(ctx, findings)
 		e.excuseTurns(findings)
 		e.excuseHeldSchedule(findings)
 		e.excusePlannedWaits(findings)
 		e.nameEndpoints(ctx, findings)
-		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
 		findings = append(findings, e.run(ctx, checkSubscribers)...)
 	}
 	if e.sources.Source != "" {
@@ -131,6 +131,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		findings = append(findings, e.run(ctx, checkEndpointTypes)...)
 		findings = append(findings, e.run(ctx, checkEndpointFilters)...)
 		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
+		findings = append(findings, e.run(ctx, checkCopyGrants)...)
 		e.nameStarvedRelay(ctx, findings)
 		e.nameReplacement(ctx, findings)
 	}

@@ -142,7 +142,7 @@ func TestSchemaThatIsMissingOldOrNew(t *testing.T) {
 	expect(t, by, "schema.migrations", doctor.Error, "checksum")
 }
 
-// The tap of a disabled endpoint is not to be served, and its events are not to be lost by advice.
+// A disabled endpoint needs no process, and no advice may lose its events.
 func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
@@ -151,13 +151,15 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tap, stop := p.Handle(mesh.Tap("hook_1", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)))
-	if err := tap.WaitStarted(t.Context()); err != nil {
+	owner := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)
+	owner.Name = "hook_1"
+	process, stop := p.Handle(owner)
+	if err := process.WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	stop()
-	meshtest.Await(t, "the tap's last pull to end", func() bool { // doctor takes it for a process
-		durable, err := m.JetStream().Consumer(t.Context(), m.Names.EventsStream(), m.Names.TapDurable("hook_1"))
+	meshtest.Await(t, "the owner's last pull to end", func() bool { // doctor takes it for a process
+		durable, err := m.JetStream().Consumer(t.Context(), m.Names.EventsStream(), m.Names.OwnerDurable("hook_1"))
 		return err == nil && durable.CachedInfo().NumWaiting == 0
 	})
 	_, by := examine(t, p.cfg)

@@ -1,14 +1,12 @@
 package doctor
 
 import (
-	"slices"
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // plainBacklog is more messages than a fair relay leaves in the stream once a flood has ended.
@@ -24,7 +22,7 @@ const (
 // fairFindings reports the subscriptions whose tenants are not served in turn, although they should be.
 func fairFindings(subs []mesh.SubscriptionState, facts *subhealth.Facts) (findings []Finding) {
 	for i := range subs {
-		if f, found := fairFinding(&subs[i], subs, facts); found {
+		if f, found := fairFinding(&subs[i], facts); found {
 			f.Check = "subscription.fair"
 			f.Subject = subs[i].Name
 			findings = append(findings, f)
@@ -33,15 +31,11 @@ func fairFindings(subs []mesh.SubscriptionState, facts *subhealth.Facts) (findin
 	return findings
 }
 
-func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts *subhealth.Facts) (_ Finding, found bool) {
+func fairFinding(s *mesh.SubscriptionState, facts *subhealth.Facts) (_ Finding, found bool) {
 	d := s.Durable
 	if d == nil || d.FairBy == "" && d.FairQueue == nil {
 		return Finding{}, false
 	}
-	hooked := slices.ContainsFunc(all, func(tap mesh.SubscriptionState) bool {
-		shares := slices.ContainsFunc(tap.Consumers, func(c string) bool { return slices.Contains(d.Consumers, c) })
-		return shares && tap.Durable != nil && tap.Kind == mesh.KindTap && subhealth.IsWebhooks(&tap)
-	})
 	h := facts.Of(s)
 	flows := h.Retrying == 0 && facts.Now.Sub(d.AckedAt) < slowBacklogAge
 	lasts := flows && d.Pending > slowBacklog && d.FairQueue == nil && !h.OldestAt.IsZero() && facts.Now.Sub(h.OldestAt) > slowBacklogAge
@@ -49,9 +43,6 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 	case q != nil && q.Overflows:
 		return ok("%d events wait for their tenant's turn, which is the limit: further events wait in plain order", q.Events).fact("events", q.Events).
 			level(Warning, "%s; or skip the flood: `jetmesh subs show %s` lists the tenants", facts.BacklogRemedy(d, "run more processes"), s.Name), true
-	case hooked && d.FairBy != "":
-		return ok("webhook endpoints listen to its events and must not wait for it, so it gets a flood in plain order").
-			level(Warning, "publish the events, and let the endpoints take them through the subscriber %s", endpoints.TopicsConsumer), true
 	case (d.Pending > plainBacklog || lasts) && d.FairBy != "":
 		return ok("%d events are in the stream, in plain order", d.Pending).fact("events", d.Pending).
 			level(Warning, "%s; events that were sent before FairBy was set keep their order", facts.BacklogRemedy(d, "run more processes")), true

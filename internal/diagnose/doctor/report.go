@@ -41,6 +41,7 @@ type Finding struct {
 	outage     bool        // work has stopped, although the level may be only a warning
 	unchecked  bool        // the check could not be carried out
 	unanswered bool        // because its time ran out
+	unserved   bool        // no process has the role webhook
 
 	harm  harm   // beyond that of its check; see causes
 	cause string // the check that may explain this finding; the advice then refers to it

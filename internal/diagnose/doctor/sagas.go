@@ -78,7 +78,7 @@ func (e *examination) excuseDeadSagaEvents(findings []Finding) {
 	waits := func(f Finding) bool { return f.Check == checkWaitingConsumers.name && f.Level != OK }
 	i := slices.IndexFunc(findings, func(f Finding) bool { return waits(f) && f.Subject == saga.DefaultDeadConsumer })
 	owned := slices.ContainsFunc(e.subscriptions, func(s mesh.SubscriptionState) bool {
-		return s.Kind == mesh.KindOwner && s.Durable != nil && slices.Contains(s.Consumers, saga.DefaultDeadConsumer)
+		return s.Durable != nil && slices.Contains(s.Consumers, saga.DefaultDeadConsumer)
 	})
 	if i < 0 || owned {
 		return

@@ -14,6 +14,9 @@ import (
 // finding that stands for them all.
 const stoppedServiceFact = "stoppedService"
 
+// webhookRole stands for the service of all endpoints and their routers.
+const webhookRole = "role webhook"
+
 // ageSlack allows for ages that checks have measured one after the other, by the clocks of two servers.
 const ageSlack = time.Minute
 
@@ -30,6 +33,11 @@ func (e *examination) markStoppedServices(findings []Finding) {
 		return
 	}
 	all, bySubscription, byConsumer := e.stoppedServices()
+	for _, f := range findings {
+		if subhealth.IsRouterConsumer(f.Subject) && e.health.Queues.Unserved && byConsumer[f.Subject] == nil { // NATS may have lost the router
+			byConsumer[f.Subject] = all[webhookRole]
+		}
+	}
 	for i := range findings {
 		f := &findings[i]
 		var s *stoppedService
@@ -37,6 +45,8 @@ func (e *examination) markStoppedServices(findings []Finding) {
 		case f.Level == OK || f.cause != "":
 		case f.Check == "subscription.lag":
 			s = bySubscription[f.Subject]
+		case f.unserved:
+			s = all[webhookRole]
 		case f.Check == checkWaitingConsumers.name && byConsumer[f.Subject] != nil:
 			s = byConsumer[f.Subject]
 			s.addUnsent(f)
@@ -62,18 +72,29 @@ func (e *examination) markStoppedServices(findings []Finding) {
 // stoppedServices also finds those for which no event waits. The maps leave out subscriptions with another fault.
 func (e *examination) stoppedServices() (all, bySubscription, byConsumer map[string]*stoppedService) {
 	all, bySubscription, byConsumer = map[string]*stoppedService{}, map[string]*stoppedService{}, map[string]*stoppedService{}
-	health := e.health.All(e.subscriptions)
+	subs := e.health.Queues.After(e.subscriptions)
+	health := e.health.All(subs)
 	for _, s := range subhealth.StoppedServices(health) {
 		all[s.Name] = &stoppedService{StoppedService: s}
 	}
-	for _, sub := range e.subscriptions {
+	for _, sub := range subs {
 		h := health[sub.Name]
-		c, _ := h.Find(subhealth.NoProcess)
+		c, stopped := h.Find(subhealth.NoProcess)
+		idle := subhealth.StoppedService{Name: c.Service, Remedy: "start the service " + c.Service + "; only if it is gone for good, remove its subscribers with `jetmesh subs rm`"}
+		if stopped && subhealth.IsWebhooks(&sub) {
+			c.Service = webhookRole
+			idle = subhealth.StoppedService{Name: webhookRole, Subscriptions: []string{"webhook endpoints"}, Remedy: c.Remedy}
+		}
 		if _, faulty := h.Find(subhealth.Altered, subhealth.Crashing); c.Service == "" || faulty {
 			continue
 		}
-		idle := subhealth.StoppedService{Name: c.Service, Remedy: "start the service " + c.Service + "; only if it is gone for good, remove its subscribers with `jetmesh subs rm`"}
 		all[c.Service] = cmp.Or(all[c.Service], &stoppedService{StoppedService: idle})
+		if s := all[c.Service]; c.Service == webhookRole {
+			s.Waiting += h.Waiting
+			if sub.Durable != nil && !c.Since.IsZero() && (s.Since.IsZero() || c.Since.Before(s.Since)) {
+				s.Since = c.Since
+			}
+		}
 		bySubscription[sub.Name] = all[c.Service]
 		if sub.Kind == mesh.KindOwner {
 			for _, consumer := range sub.Consumers {

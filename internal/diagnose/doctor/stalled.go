@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh"
 )
 
 // stalledAfter is how long an event may make no progress before doctor reports it.
@@ -108,7 +107,7 @@ func (e *examination) excusePlannedWaits(findings []Finding) {
 		secs, _ := f.Facts["stalledSeconds"].(float64)
 		head, _ := f.Facts["retryingEventId"].(string)
 		for _, s := range e.subscriptions {
-			if s.Kind != mesh.KindOwner || !slices.Contains(s.Consumers, f.Subject) {
+			if !slices.Contains(s.Consumers, f.Subject) {
 				continue
 			}
 			postponed := e.health.PostponedInOrder(s.Name) // by a running process

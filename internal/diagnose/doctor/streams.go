@@ -60,7 +60,7 @@ func flattenErrors(err error) []error {
 }
 
 const (
-	streamFullWarningRatio = 0.8 // of the size limit; above it the relay trims events kept for late taps
+	streamFullWarningRatio = 0.8 // of the size limit; above it the relay trims handled events before their retention ends
 	streamFullErrorRatio   = 0.9 // above this fraction, new commands are refused
 )
 

@@ -101,7 +101,7 @@ func (e *examination) findUnlistedProcesses(ctx context.Context, list []mesh.Sub
 // checkByState names the checks that report a condition by itself. Other checks report failed events, relays, processes,
 // subscribers and endpoints in more detail.
 var checkByState = map[string]string{
-	subhealth.Hung: "subscription.hung", subhealth.Starved: "subscription.pool", subhealth.Missed: "subscription.gap",
+	subhealth.Hung: "subscription.hung", subhealth.Starved: "subscription.pool",
 	subhealth.Divided: "subscription.programs", subhealth.Restored: "subscription.restored",
 }
 

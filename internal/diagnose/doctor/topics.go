@@ -20,7 +20,7 @@ import (
 const maxListedSubscribers = 20
 
 var checkNameByReason = map[string]string{
-	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped", topicwatch.Behind: "topics.stopped",
+	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.Behind: "topics.stopped",
 	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention", topicwatch.DeclaresLess: "topics.declared",
 	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild", topicwatch.Corrupt: "topics.corrupt",
 	topicwatch.NotSubscribed: "topics.unsubscribed", topicwatch.LateHistory: "topics.order",

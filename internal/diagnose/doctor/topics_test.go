@@ -124,12 +124,12 @@ func TestStuckSubscribersAreNamed(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()()
-	for _, consumer := range []string{"poisoned", "slow", "busy", "tapped"} {
+	for _, consumer := range []string{"poisoned", "slow", "busy"} {
 		p.register(consumer, 0, subscribers.Topic{})
 	}
 	p.register("removed", 0, subscribers.Topic{Removed: true, ChangedAt: time.Now()})
 	p.register("search", 1, subscribers.Topic{})
-	p.Handle(mesh.Handle(mesh.RawRoute("removed", "order.placed"), succeed), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("tapped", mesh.AnyType), succeed)))
+	p.Handle(mesh.Handle(mesh.RawRoute("removed", "order.placed"), succeed))
 	_, store := p.subscribers()
 	lag := func(n int64) map[string]int64 { return map[string]int64{"order.placed": n} }
 	err := store.PutReport(t.Context(), subscribers.Report{
@@ -145,15 +145,14 @@ func TestStuckSubscribersAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, by := examineUntil(t, p.cfg, "the process to be listed", func(by map[string]doctor.Finding) bool {
-		return by["topics.unsubscribed removed"].Level != "" && by["topics.stopped tapped"].Level != ""
+		return by["topics.unsubscribed removed"].Level != ""
 	})
 	expect(t, by, "topics.stopped poisoned", doctor.Error, "shop: too many copies have failed or are postponed, or wait behind such a copy; 7 published events")
-	expect(t, by, "topics.stopped tapped", doctor.Warning, "taps and no owner")
 	expect(t, by, "topics.retention slow", doctor.Warning, "order.placed past its retention: 50 events")
 	expect(t, by, "topics.unsubscribed removed", doctor.Warning, "a handler runs for order.placed")
 	expect(t, by, "topics.rebuild search", doctor.Warning, "shop")
 	expect(t, by, "topics.stopped busy", doctor.Warning, "copying waits in shop until it has handled its earlier copies; 3")
-	expectTopicFindings(t, by, 7)
+	expectTopicFindings(t, by, 6)
 }
 
 func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {

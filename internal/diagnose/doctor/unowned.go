@@ -55,7 +55,7 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 			count = "at least " + count
 		}
 		f := ok("%s went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, formatAge(oldest))
-		if i := slices.IndexFunc(durables, func(d mesh.Durable) bool { return d.Kind == mesh.KindOwner && slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
+		if i := slices.IndexFunc(durables, func(d mesh.Durable) bool { return slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
 			owner := durables[i]
 			waits := "wait for their"
 			if u.Events == 1 {
@@ -66,7 +66,7 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 				f.Found += ", and newer events wait behind them"
 			}
 			if e.m.Now().Sub(owner.Created) >= e.Unpublished {
-				f = f.level(Warning, "%s", handoverAdvice(owner))
+				f = f.level(Warning, "a relay must be active; unless the handover is under way, see its log")
 			}
 		}
 		f.Subject = u.Consumer
@@ -74,14 +74,3 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 	}
 	return findings, nil
 }}
-
-func handoverAdvice(owner mesh.Durable) string {
-	switch {
-	case owner.Paused:
-		return "run `jetmesh subs resume " + owner.Subscription + "`"
-	case owner.Lag() > 0:
-		return "run a process of " + owner.Subscription + " and let it catch up"
-	default:
-		return "unless the handover is under way, see the active relay's log"
-	}
-}

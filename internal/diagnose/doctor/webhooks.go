@@ -91,6 +91,7 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 		if c, found := h.Find(subhealth.NoProcess); found && unserved.Level != Error {
 			unserved = conditionFinding(webhooksCheck, "", c)
 			unserved.Found = "no process is delivering to " + quantity.Of(len(queues), "endpoint")
+			unserved.unserved = true
 		}
 		var f Finding
 		if c, found := h.Find(subhealth.Behind, subhealth.Paused); found && c.Endpoint == "" {

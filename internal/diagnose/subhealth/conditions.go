@@ -56,7 +56,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.pace, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.relay, s.retries, s.backlog, s.doubt} {
 		check()
 	}
 	return s.found
@@ -92,7 +92,7 @@ func (s *subject) endpoints() {
 }
 
 func (s *subject) subscribers() {
-	if s.sub.Kind != mesh.KindOwner {
+	if s.sub.Kind == mesh.KindQueue { // its consumers are those that it listens to
 		return
 	}
 	for _, consumer := range s.sub.Consumers {
@@ -187,27 +187,6 @@ func (s *subject) timeouts() {
 func (s *subject) exhaustion() {
 	if n := s.failures.Exhausted; n > 0 {
 		s.add(Condition{State: Failing, Level: Attention, Evidence: "has " + quantity.Of(n, "exhausted event"), Remedy: "fix the cause, then replay or skip the events"})
-	}
-}
-
-func (s *subject) gaps() {
-	if s.sub.Floor == nil {
-		return
-	}
-	missed, since := 0, time.Time{}
-	for _, g := range s.sub.Floor.Gaps {
-		if g.RefilledAt.IsZero() {
-			missed += int(g.Count)
-			since = cmp.Or(since, g.Since)
-		}
-	}
-	if missed > 0 {
-		s.add(Condition{
-			State: Missed, Level: attentionIf(!IsWebhooks(s.sub)), Since: since, Facts: map[string]any{"missed": missed}, // an admin server refills endpoints
-			Evidence: fmt.Sprintf("missed %s, since %s",
-				quantity.Phrase(missed, "event that was trimmed before it read it", "events that were trimmed before it read them"), since.UTC().Format(time.RFC3339)),
-			Remedy: fmt.Sprintf("send the missed events again: `jetmesh subs show %s`, then `jetmesh subs resend`", s.sub.Name),
-		})
 	}
 }
 
@@ -319,33 +298,6 @@ func (s *subject) backlog() {
 	}
 	c.Remedy = s.remedyOfCause(c.Remedy)
 	s.add(c)
-}
-
-// pacers returns the fair owners for which a tap's events wait. Those events are no sign that the tap has stalled.
-func (s *subject) pacers() (owners []*mesh.Durable) {
-	if s.sub.Kind != mesh.KindTap || IsWebhooks(s.sub) || !s.sub.Exists() {
-		return nil
-	}
-	untapped := func(consumer string) bool { return !slices.Contains(s.sub.Consumers, consumer) } // an owner's queue is that of all its consumers
-	for _, consumer := range s.sub.Consumers {
-		if owner := s.fairOwners[consumer]; owner != nil && !slices.Contains(owners, owner) && !slices.ContainsFunc(owner.Consumers, untapped) {
-			owners = append(owners, owner)
-		}
-	}
-	return owners
-}
-
-func (s *subject) pace() {
-	for _, owner := range s.pacers() {
-		q := owner.FairQueue
-		if waited := s.Now.Sub(q.OldestAt); waited >= cmp.Or(s.BehindAfter, behindAfter) {
-			s.add(Condition{
-				State: Behind, Level: attentionIf(waited >= stuckAfter && !s.waitsOnPurpose()), Since: q.OldestAt,
-				Evidence: fmt.Sprintf("is behind: %s waiting for %s, whose FairBy sets its pace", quantity.Of(q.Events, "event"), owner.Subscription),
-				Remedy:   fmt.Sprintf("see `jetmesh subs show %s`", owner.Subscription),
-			})
-		}
-	}
 }
 
 func (s *subject) doubt() {

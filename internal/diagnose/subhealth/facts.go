@@ -7,6 +7,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/roster"
@@ -48,8 +49,7 @@ type Facts struct {
 	stuck          map[string][]topicwatch.Problem // by consumer
 	webhooksPull   bool                            // a process pulls for some endpoint or router
 	webhooksListed bool                            // the roster has a process of the role webhook
-	fairOwners     map[string]*mesh.Durable        // by consumer, if events wait for their turn
-	unrouted       map[string]int                  // by consumer: the events that are not in the endpoints' queues yet
+	unrouted       map[string]int                  // by router: the events that are not in the endpoints' queues yet
 }
 
 // Failures counts a subscription's failed events.
@@ -143,22 +143,16 @@ func (f *Facts) SetSubscribers(known *topicwatch.Mesh) {
 	}
 }
 
-// SetDurables takes facts from the durables that others depend on: those of fair owners, of endpoints, and of the routers
-// in front of their queues.
+// SetDurables takes facts from the durables that others depend on: those of endpoints, and of the routers in front of
+// their queues.
 func (f *Facts) SetDurables(subs []mesh.SubscriptionState) {
 	f.unrouted = map[string]int{}
-	f.fairOwners = map[string]*mesh.Durable{}
 	for i := range subs {
-		if d := subs[i].Durable; d != nil && d.FairBy != "" && d.FairQueue != nil {
-			for _, consumer := range d.Consumers {
-				f.fairOwners[consumer] = d
-			}
-		}
 		if d := subs[i].Durable; d != nil && d.Waiting > 0 && IsWebhooks(&subs[i]) {
 			f.webhooksPull = true
 		}
 		if d := subs[i].Durable; d != nil && endpoints.IsRouter(&subs[i]) {
-			f.unrouted[subs[i].Consumers[0]] = int(d.Backlog())
+			f.unrouted[subs[i].Name] = int(d.Backlog())
 		}
 	}
 }
@@ -181,6 +175,11 @@ func ServedInTurn(subs []mesh.SubscriptionState) map[string]bool {
 func IsWebhooks(sub *mesh.SubscriptionState) bool {
 	_, isEndpoint := endpoints.IDOf(sub.Name)
 	return isEndpoint || endpoints.IsRouter(sub)
+}
+
+// IsRouterConsumer reports whether a consumer's events are those that a router passes on to webhook endpoints.
+func IsRouterConsumer(name string) bool {
+	return name == endpoints.TopicsConsumer || taps.IsConsumerOf(name, hookstream.RouterTap)
 }
 
 // ErrorText returns the error of a process, if the reader may see it.

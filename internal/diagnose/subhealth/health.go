@@ -7,7 +7,6 @@ import (
 
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
-	"jetmesh/webhook/endpoints"
 )
 
 // Health is the verdict on a subscription or a subscriber. Its JSON is that of the admin API's SubscriptionHealth.
@@ -58,7 +57,7 @@ const (
 	Hung           = "hung"            // a handler has ignored its timeout
 	Stalled        = "stalled"         // for 90 s no waiting event has been finished, and no handler is at work; or one process stands still
 	Failing        = "failing"         // events are exhausted
-	Missed         = "missed"          // it is a tap, and events were trimmed before it read them
+	Missed         = "missed"          // its webhook endpoint was not sent some events
 	NoRelay        = "no-relay"        // no outbox has an active relay, so nothing new arrives
 	Blocked        = "blocked"         // it is ordered, and aggregates wait behind retrying events
 	Retrying       = "retrying"
@@ -114,9 +113,6 @@ func (h *Health) Find(states ...string) (_ Condition, found bool) {
 func (f *Facts) Of(sub *mesh.SubscriptionState) Health {
 	s := f.subject(sub)
 	h := Health{Retrying: s.failures.Retrying, Exhausted: s.failures.Exhausted, Waiting: s.waiting, OldestAt: s.ages.oldest}
-	for _, owner := range s.pacers() {
-		h.Waiting += owner.FairQueue.Events
-	}
 	if !sub.Exists() {
 		h.State = Removed
 		h.Level = OK
@@ -161,7 +157,7 @@ func OfSubscriber(s *topics.Subscriber, t *topics.Topic, outboxes []topics.Outbo
 	add(&causes, s.Stopped == topics.StoppedExhausted || s.Stopped == topics.StoppedFailing, Stopped, Attention, "gets no copies of published events")
 	add(&causes, s.AwaitsEmptying, Rebuilding, Attention, "waits for its read model to be emptied")
 	add(&causes, s.Stopped == topics.StoppedRebuilding && !noRelay, Rebuilding, Notice, "waits for its earlier run to end")
-	add(&causes, s.Subscription == "" && s.Consumer != endpoints.TopicsConsumer, NoOwner, Notice, "has no handler") // endpoints are taps
+	add(&causes, s.Subscription == "", NoOwner, Notice, "has no handler")
 	add(&consequences, slices.ContainsFunc(t.Logs, lacksRelay), NoRelay, Notice, "gets nothing from an outbox without a relay")
 	add(&consequences, s.Stopped == topics.StoppedUnsettled, Behind, Notice, "gets more copies once it has handled the earlier ones")
 	add(&consequences, s.Subscription != "" && !known, Unknown, Notice, "could not be read from NATS")

@@ -91,7 +91,6 @@ var badFacts = map[string]func(*scene, *rand.Rand){
 	"a failing process": func(s *scene, _ *rand.Rand) {
 		s.Errors = []lasterror.Report{{Subscriptions: []string{s.sub.Name}, Remedy: "mend"}}
 	},
-	"a gap":             func(s *scene, _ *rand.Rand) { s.sub.Floor = &mesh.Checkpoint{Gaps: []mesh.Gap{{Count: 1}}} },
 	"a Retry-After":     func(s *scene, _ *rand.Rand) { s.state.PausedUntil = now.Add(time.Hour) },
 	"a failing partner": func(s *scene, r *rand.Rand) { s.state.FailingSince = now.Add(-ago(r)) },
 	"a lost partner": func(s *scene, _ *rand.Rand) {

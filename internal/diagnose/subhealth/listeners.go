@@ -1,6 +1,8 @@
 package subhealth
 
 import (
+	"slices"
+
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
@@ -20,7 +22,7 @@ type Subscribers struct {
 	listeners     map[string]Health // by event type: the sum over its listeners
 }
 
-// Subscribers prepares the verdicts. All listeners share one subscriber, which has no subscription of its own.
+// Subscribers prepares the verdicts. All listeners share one subscriber, which their router owns.
 func (f *Facts) Subscribers(subs []mesh.SubscriptionState, listeners []Listener) Subscribers {
 	all := Subscribers{subscriptions: f.All(subs), listeners: map[string]Health{}}
 	for i := range listeners {
@@ -42,7 +44,14 @@ func (all Subscribers) Of(s topics.Subscriber, t *topics.Topic, outboxes []topic
 		return OfSubscriber(&s, t, outboxes, all.subscriptions), s.Waiting
 	}
 	sum := all.listeners[t.Type]
-	s.Subscription = s.Consumer // the listeners stand in for a subscription
+	sum.Conditions = slices.Clip(sum.Conditions)
+	sum.Waiting += int(s.Waiting)
+	for _, c := range all.subscriptions[s.Subscription].Conditions { // the router's
+		if _, said := sum.Find(c.State); !said {
+			sum.Conditions = append(sum.Conditions, c)
+		}
+	}
+	s.Subscription = s.Consumer // the listeners stand in for the router, which may not exist yet
 	return OfSubscriber(&s, t, outboxes, map[string]Health{s.Subscription: sum}), int64(sum.Waiting)
 }
 

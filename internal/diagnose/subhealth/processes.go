@@ -55,7 +55,7 @@ func (s *subject) noProcess() Condition {
 	waiting := s.waiting
 	if s.sub.Durable == nil {
 		for _, consumer := range s.sub.Consumers {
-			waiting += s.unrouted[consumer]
+			waiting += s.unrouted[endpoints.RouterOf(consumer)]
 		}
 	}
 	c := Condition{

@@ -76,7 +76,7 @@ func QueuesUnserved(ctx context.Context, m *mesh.Mesh) (bool, error) {
 // Subscription returns a queue as a subscription.
 func (q Queues) Subscription(name string) *mesh.SubscriptionState {
 	queue := q.ByName[name].Queue
-	return &mesh.SubscriptionState{Name: name, Kind: mesh.KindTap, Consumers: queue.Consumers, Queue: &queue}
+	return &mesh.SubscriptionState{Name: name, Kind: mesh.KindQueue, Consumers: queue.Consumers, Queue: &queue}
 }
 
 // After returns subs followed by the queues.

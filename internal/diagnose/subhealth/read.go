@@ -147,7 +147,7 @@ func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.Subscript
 			continue
 		}
 		owns := func(s mesh.SubscriptionState) bool {
-			return s.Kind == mesh.KindOwner && s.Exists() && slices.Contains(s.Consumers, g.Consumer)
+			return s.Durable != nil && slices.Contains(s.Consumers, g.Consumer)
 		}
 		if i := slices.IndexFunc(subs, owns); i >= 0 {
 			n := f.Failures[subs[i].Name]

@@ -1,7 +1,6 @@
 package subview
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,9 +9,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -25,7 +21,7 @@ type Sources struct {
 	Schema outbox.Schema
 }
 
-// AddDetails adds settings, pace, the tenants in its slots, blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
+// AddDetails adds settings, pace, the tenants in its slots, blocked and held aggregates and hung handlers to the result of [Of].
 func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, blocked []mesh.BlockedKey, processes []roster.Process) (err error) {
 	sub.BlockedKeys = BlockedKeys(blocked, MaxBlocked)
 	sub.BlockedAggregates = blockedAggregates(blocked)
@@ -41,9 +37,6 @@ func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state
 				sub.Hung = append(sub.Hung, client.HungHandlers{Instance: p.Instance, Handlers: h.Handlers, EventId: h.EventID, Since: h.Since})
 			}
 		}
-	}
-	if state.Kind == mesh.KindTap && state.Durable != nil {
-		sub.PassedOver, err = s.passedOverTypes(ctx, state, processes)
 	}
 	return err
 }
@@ -73,23 +66,6 @@ func (s Sources) addHeld(ctx context.Context, sub *client.Subscription) {
 			})
 		}
 	}
-}
-
-func (s Sources) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
-	var types taptypes.Types
-	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, floors.Types.Key(tap.Name), &types); err != nil {
-		return nil, err
-	}
-	types.LearnFrom(processes, tap.Name)
-	for _, span := range types.Passed {
-		if !span.Expired(s.Mesh.Now()) && slices.Contains(tap.Consumers, span.Consumer) {
-			list = append(list, client.PassedOverType{Consumer: span.Consumer, EventType: span.Type, NeedsRefill: types.Handles(span.Consumer, span.Type)})
-		}
-	}
-	slices.SortFunc(list, func(a, b client.PassedOverType) int {
-		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.EventType, b.EventType))
-	})
-	return slices.Compact(list), nil // remove duplicates: an event type occurs once for each outbox
 }
 
 // MaxBlocked bounds the blocked and held aggregates in the details.

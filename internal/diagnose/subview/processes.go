@@ -52,12 +52,10 @@ func ServiceProcesses(processes []roster.Process, now time.Time) map[string][]cl
 	return by
 }
 
-// RunningIDs returns the events on which an owner's handler runs.
+// RunningIDs returns the events on which a handler runs.
 func RunningIDs(runs []roster.Run) (ids []string) {
 	for _, run := range runs {
-		if !run.Tap {
-			ids = append(ids, run.EventID)
-		}
+		ids = append(ids, run.EventID)
 	}
 	return ids
 }
@@ -80,6 +78,6 @@ func RunningHandlers(runs []roster.Run, subscriptions ...string) []client.Runnin
 func HandlerOf(run roster.Run) client.RunningHandler {
 	return client.RunningHandler{
 		EventId: run.EventID, EventType: run.EventType, Subscription: run.Subscription, Instance: run.Instance, Since: run.Since,
-		Attempt: run.Attempt, PastTimeout: run.PastTimeout, CanCancel: run.CanCancel, Tap: run.Tap, AggregateType: run.AggregateType, AggregateId: run.AggregateID,
+		Attempt: run.Attempt, PastTimeout: run.PastTimeout, CanCancel: run.CanCancel, AggregateType: run.AggregateType, AggregateId: run.AggregateID,
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
@@ -33,6 +34,7 @@ type Mesh struct {
 	Reports     []subscribers.Report
 	unreadable  *subscribers.UnreadableError // nil if no registration is corrupt
 	idle        map[string]subscribers.Idle
+	taps        taps.All             // nil while nothing is published
 	rebuilds    map[string]time.Time // by consumer: the end of the pause that its latest rebuild has set
 }
 
@@ -48,6 +50,10 @@ func ReadMesh(ctx context.Context, m *mesh.Mesh) (*Mesh, error) {
 	if known.Reports, err = store.NamedReports(ctx); err == nil && len(all) > 0 {
 		known.idle, err = store.Idle(ctx)
 	}
+	bucket := kv.Open(m.JetStream(), m.Names.FloorsBucket())
+	if err == nil && len(known.keptTypes()) > 0 {
+		known.taps, err = taps.Load(ctx, bucket)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +62,7 @@ func ReadMesh(ctx context.Context, m *mesh.Mesh) (*Mesh, error) {
 			continue
 		}
 		var note struct{ PausedUntil time.Time } // stored by topics.Operator.Rebuild
-		if _, _, err := kv.Open(m.JetStream(), m.Names.FloorsBucket()).Load(ctx, floors.Rebuild.Key(s.Consumer), &note); err != nil {
+		if _, _, err := bucket.Load(ctx, floors.Rebuild.Key(s.Consumer), &note); err != nil {
 			return nil, err
 		}
 		known.rebuilds[s.Consumer] = note.PausedUntil
@@ -113,14 +119,10 @@ func (m *Mesh) AwaitingEmptying(consumers []string) (waiting []string) {
 
 // Problems returns the problems of all subscribers, sorted by consumer.
 func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now time.Time) (problems []Problem) {
-	owners, tapped := map[string]mesh.Durable{}, map[string]bool{}
+	owners := map[string]mesh.Durable{}
 	for _, d := range durables {
 		for _, consumer := range d.Consumers {
-			if d.Kind == mesh.KindOwner {
-				owners[consumer] = d
-			} else {
-				tapped[consumer] = true
-			}
+			owners[consumer] = d
 		}
 	}
 	running := map[string][]roster.SubscriptionInfo{}
@@ -130,7 +132,7 @@ func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now
 		}
 	}
 	for _, registered := range m.Subscribers {
-		s := subscriber{Subscriber: registered, mesh: m, now: now, owner: owners[registered.Consumer], tapped: tapped[registered.Consumer]}
+		s := subscriber{Subscriber: registered, mesh: m, now: now, owner: owners[registered.Consumer]}
 		s.running = running[s.owner.Subscription]
 		checks := []func() Problem{s.corrupt, s.unsubscribed, s.leftRetention}
 		if len(s.Active()) > 0 {
@@ -154,8 +156,7 @@ type subscriber struct {
 	subscribers.Subscriber
 	mesh    *Mesh
 	now     time.Time
-	owner   mesh.Durable // the durable of the consumer's owner; zero if there is none
-	tapped  bool
+	owner   mesh.Durable              // the durable of the consumer's owner; zero if there is none
 	running []roster.SubscriptionInfo // the owning subscription, as each running process reports it
 }
 
@@ -205,14 +206,13 @@ func (s subscriber) stopped() Problem {
 		p.Stuck = true
 		p.Text = "copying fails in " + names + behind
 		p.Advice = "see the relay's log; an open transaction may have written the copy's key"
-	} else if s.tapped && s.owner.Name == "" && s.Consumer != subscribers.WebhookConsumer {
-		p.Reason = TapsOnly
-		p.Text = "it has taps and no owner, so nothing is copied" + behind
-		p.Advice = "start the subscriber's handler, or run " + s.unsubscribeCommand(s.Active()[0])
 	} else if names := stoppedIn(subscribers.StoppedUnsettled); names != "" {
 		p.Reason = Behind
 		p.Text = "copying waits in " + names + " until it has handled its earlier copies" + behind
 		p.Advice = "see that the subscriber runs and is not paused; if its handler is slow, raise its Concurrency"
+		if s.Consumer == subscribers.WebhookConsumer {
+			p.Advice = "see that `jetmesh serve` runs with the role webhook"
+		}
 	}
 	return p
 }

@@ -15,7 +15,6 @@ const (
 	Exhausted = "topic_exhausted"    // copying has stopped at the bound of copies that wait on purpose
 	Behind    = "topic_behind"       // copying waits at the bound of the other unsettled copies
 	Failing   = "topic_copy_failing" // copies cannot be counted or inserted
-	TapsOnly  = "topic_taps_only"    // the consumer has taps and no owner
 
 	NotSubscribed = "topic_not_subscribed" // a handler of a published type takes only written events
 	Corrupt       = "topic_corrupt"        // the registration in NATS cannot be read

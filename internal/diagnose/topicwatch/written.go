@@ -1,6 +1,7 @@
 package topicwatch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -57,6 +58,7 @@ func (m *Mesh) notSubscribed(processes []roster.Process) map[Route][]string {
 		}
 		for _, s := range p.Subscriptions {
 			for consumer, types := range s.Routes {
+				consumer = cmp.Or(m.taps[consumer].Source, consumer) // a tap gets what its source subscribes to
 				for _, eventType := range types {
 					if r := (Route{consumer, eventType}); published[eventType] && !registered[r] && !m.unreadable.Has(consumer) {
 						routes[r] = append(routes[r], s.Name)

@@ -5,17 +5,18 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -47,7 +48,6 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 	if d.yieldToRepair(ctx) {
 		return false
 	}
-	d.resetForTap()
 	d.attempt = d.event.LastAttempt + 1
 	return d.admit(ctx)
 }
@@ -97,37 +97,18 @@ func (d *delivery) load(ctx context.Context) bool {
 }
 
 // shouldSkip reports whether to ack a message without running a handler. That is the case if the event was already
-// handled before its consumer was moved here, if its consumer now has another owner, or if it was published for taps
-// only.
+// handled before its consumer was moved here, if its consumer now has another owner, or if an old release has sent
+// it while its consumer had no owner. The row then sends it again.
 func (d *delivery) shouldSkip() bool {
 	a := &d.r.sub.assigned
-	return d.publishedForTapsOnly() || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))
-}
-
-// publishedForTapsOnly reports whether an owner has received a message that was published while its consumer had only
-// taps. The owner can skip the message: the relay sends the event again from its outbox row, in order with older events
-// that the stream no longer holds.
-func (d *delivery) publishedForTapsOnly() bool {
-	return !d.r.sub.Tap && d.msg.Headers().Get(sibling.HeaderUnowned) != ""
-}
-
-// resetForTap removes the owner's generation and failure counts from a tap's event. The generation is kept only for a
-// replay on the tap's own subject.
-func (d *delivery) resetForTap() {
-	if !d.r.sub.Tap {
-		return
-	}
-	d.event.Failures, d.event.LastAttempt = 0, 0
-	if own := strings.TrimSuffix(d.r.bus.Names.ReplayFilter(d.r.sub.Name), ">"); !strings.HasPrefix(d.msg.Subject(), own) {
-		d.event.Generation = 0
-	}
+	return d.msg.Headers().Get(sibling.HeaderUnowned) != "" || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))
 }
 
 // admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
 // allow the start, a transactional handler must have its connection, and the subscription must not be paused. The pause is
 // checked last, because it may begin during any wait. If admit returns false, the message needs no further work.
 func (d *delivery) admit(ctx context.Context) bool {
-	if !d.due(ctx) || d.passOver(ctx) || d.returnIfHeld(ctx) {
+	if !d.due(ctx) || d.returnIfHeld(ctx) {
 		return false
 	}
 	admit := d.awaitLimit
@@ -149,7 +130,7 @@ func (d *delivery) admit(ctx context.Context) bool {
 // due reports whether the event's next attempt is due. It reads the failure record if an earlier attempt or an operator
 // may have written one.
 func (d *delivery) due(ctx context.Context) bool {
-	first := d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.maybeSentBefore()
+	first := d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.maybeSentBefore() && d.event.Headers[taps.HeaderRecorded] == ""
 	if first && !d.r.pool.decided.MayHave(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHaveRecord(d.event.ID, d.interruptions) {
 		return true
 	}
@@ -216,15 +197,15 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 // message cannot run first, because it is queued behind the aggregate's later events. When its turn comes, it finds the
 // result in the failure record. With HoldOnFailure this is not needed, because the outbox keeps the order.
 func (d *delivery) replayInPlace() {
-	h, rec := d.ordered, d.record
-	if h == nil || rec == nil || d.r.sub.HoldOnFailure || rec.Generation <= d.event.Generation {
+	rec := d.record
+	if d.ordered == nil || rec == nil || d.r.sub.HoldOnFailure || rec.Generation <= d.event.Generation {
 		return
 	}
-	if rec.Status == meshtype.RecordReplaying || rec.Generation == h.replay {
+	retrying := rec.Status == meshtype.RecordFailed && !rec.Exhausted && !rec.Marked // perhaps in an earlier process
+	if rec.Status == meshtype.RecordReplaying || retrying {
 		d.event.Generation = rec.Generation
 		d.event.Failures = 0
 		d.event.LastAttempt = 0
-		h.replay = rec.Generation
 	}
 }
 
@@ -245,8 +226,12 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 			d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
 		}
 		return false
+	case rec.Status == meshtype.RecordDispatched && d.event.Consumer == action.CommandsConsumer:
+		// The bridge's effect is in NATS, which may have lost it and kept the record. A second run does no harm.
+		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
+		return false
 	case rec.Status == meshtype.RecordDispatched:
-		d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
+		d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
 		d.deadLetter(ctx)
 	case rec.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry:
@@ -273,40 +258,13 @@ func (d *delivery) resendOutcome(ctx context.Context) {
 	if rec.WaitsInOutbox && last.Number <= d.event.LastAttempt {
 		return // the row has sent this message because of that outcome
 	}
-	d.r.pool.outcomes.add(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec)})
-}
-
-// passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
-// It leaves alone events that have failed at this tap or that an operator has replayed.
-func (d *delivery) passOver(ctx context.Context) bool {
-	p := d.r.sub.typeFilter
-	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
-		return false
-	}
-	if _, handled := d.r.sub.Handler(&d.event); handled {
-		return false
-	}
-	if d.r.gate.closed(ctx) {
-		d.putBack(ctx)
-		return true
-	}
-	switch pass, err := p.recordPassOver(ctx, d); {
-	case err != nil:
-		d.finish(ctx, settlement{answer: nakAfter(otherProcessDelay)})
-	case pass:
-		d.passedOver = true
-		d.r.meters.passed.Inc()
-		d.finish(ctx, settlement{answer: message.Ack})
-	default:
-		return false
-	}
-	return true
+	d.r.pool.outcomes.add(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(rec)})
 }
 
 // returnIfHeld returns the event to its outbox if HoldOnFailure does not allow it to run yet. It reports whether it
 // returned the event.
 func (d *delivery) returnIfHeld(ctx context.Context) bool {
-	if !d.r.sub.HoldOnFailure || d.source() == "" || d.admitInOrder() {
+	if !d.r.sub.HoldOnFailure || d.event.Source == "" || d.admitInOrder() {
 		return false
 	}
 	o := d.outcome()
@@ -315,7 +273,7 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 	o.RetryCount = d.currentRecord().RetryCount
 	o.Postponed = true
 	d.passedOver = true
-	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
+	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: message.Ack})
 	return true
 }
 

@@ -62,23 +62,20 @@ func (r *runner) bind(ctx context.Context) error {
 			return r.pool.decided.Load(ctx, r.sub.Name)
 		},
 		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.interruptions()) },
-		func() (err error) {
-			if r.sub.Tap { // record the events that were trimmed while the tap was not running
-				_, err = r.inspect(ctx)
-			}
-			return err
-		},
 		func() error { r.storeRetryLimit(ctx); return nil },
-		func() error { return r.storeTypes(ctx) },
 		// Register after claimAndPlace: a relay publishes a subscriber's first events in order only if it finds the
 		// durable marked as ordered.
 		func() error { return r.pool.registrar.register(ctx, r.sub) },
+		func() error { return r.declareTaps(ctx) },
 	); err != nil {
 		return err
 	}
 	syncing, cancel := context.WithTimeout(ctx, firstSyncTimeout)
 	defer cancel()
 	r.syncReadModels(syncing, false) // after a failure, events are postponed until a later sync
+	if r.order != nil {
+		r.order.restartIfRecreated(c.CachedInfo().Created) // first, since the former stream's messages then leave their queues unanswered
+	}
 	r.consumer = c
 	r.fewAcksPending.Store(c.CachedInfo().Config.MaxAckPending < natsconn.MaxAckPending)
 	r.streamCreated.Store(new(stream.CachedInfo().Created))
@@ -103,7 +100,7 @@ func (r *runner) claimAndPlace(ctx context.Context, stream jetstream.Stream) (je
 	if err := r.registry.RestoreClaims(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.registry.Checkpoints.Claim(ctx, r.sub.kind(), r.sub.Name, r.sub.Consumers()); err != nil {
+	if err := r.registry.Checkpoints.Claim(ctx, r.sub.Name, r.sub.Consumers()); err != nil {
 		return nil, err
 	}
 	return r.place(ctx, stream, want, checkpoint)
@@ -135,7 +132,6 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	}
 	switch {
 	case checkpoint == nil:
-		applyStart(r.sub.Start, &want)
 	case !registry.Covers(checkpoint, r.sub.Consumers()):
 		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint covers only these consumers: the subscription starts at the oldest event")
 	default:
@@ -166,7 +162,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 }
 
 func (r *runner) durable() jetstream.ConsumerConfig {
-	cfg := registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
+	cfg := registry.DurableConfig(r.bus.Names, r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
 	registry.SetHold(&cfg, r.sub.HoldOnFailure)
 	registry.SetFairBy(&cfg, r.sub.FairBy)
 	return cfg
@@ -185,7 +181,11 @@ func (r *runner) verifyDurable(want, got jetstream.ConsumerConfig) error {
 	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
 		return fmt.Errorf("mesh: durable %s was made for an unordered subscriber: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
 	}
-	return registry.CompareDurable(want, got)
+	err := registry.CompareDurable(want, got)
+	if err != nil && r.sub.Sources != nil {
+		return fmt.Errorf("%w; a renamed tap keeps its first name in mesh.Tap, and has the new one in Subscription.Name", err)
+	}
+	return err
 }
 
 // Place claims the subscriptions' names and consumers and creates their durables. It runs no handler. See
@@ -196,7 +196,11 @@ func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 		return err
 	}
 	for _, s := range subs {
-		if _, err := pool.newBindOnlyRunner(s, pool.bus.Log).claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errRunnerOutdated) {
+		r := pool.newBindOnlyRunner(s, pool.bus.Log)
+		if _, err := r.claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errRunnerOutdated) {
+			return err
+		}
+		if err := r.declareTaps(ctx); err != nil {
 			return err
 		}
 	}
@@ -228,19 +232,5 @@ func (r *runner) storeRetryLimit(ctx context.Context) {
 	})
 	if err != nil {
 		r.log.Debug().Err(err).Msg("cannot store the subscription's retry limit; operators will not see it")
-	}
-}
-
-// applyStart sets the start position in the configuration of a new durable.
-func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
-	switch {
-	case s.New:
-		cfg.DeliverPolicy = jetstream.DeliverNewPolicy
-	case !s.Since.IsZero():
-		since := s.Since.UTC()
-		cfg.DeliverPolicy = jetstream.DeliverByStartTimePolicy
-		cfg.OptStartTime = &since
-	default:
-		cfg.DeliverPolicy = jetstream.DeliverAllPolicy
 	}
 }

@@ -69,15 +69,12 @@ func (d *delivery) call(handlers context.Context) {
 		d.noteStart()
 	}
 	// A flow repeats a request in a new event, but under the same key.
-	cause := lineage.Cause{ID: d.event.ID, Action: cmp.Or(d.flowKey(), action.ID(&d.event))}
-	if d.r.sub.Tap {
-		cause.Tap = d.r.sub.Name
-	}
+	cause := lineage.Cause{ID: d.event.ID, Action: cmp.Or(d.flowKey(), action.ID(d.shown()))}
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(d.withSuffix(lineage.Handling(running, cause, d)))))
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		err := h(ctx, Call{
-			Event: &d.event, Subscription: d.r.sub.Name, Clock: d.r.pool.bus, Log: &d.r.log,
+			Event: d.shown(), Subscription: d.r.sub.Name, Clock: d.r.pool.bus, Log: &d.r.log,
 			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
 		})
 		lineage.Returned(ctx, err)
@@ -240,7 +237,7 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 
 // Origin implements [lineage.Handled].
 func (d *delivery) Origin() lineage.Origin {
-	e := &d.event
+	e := d.shown()
 	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
 	return lineage.Origin{ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
 }
@@ -310,11 +307,11 @@ func (d *delivery) reportWorking(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// A changed deadline means that the batch was split. The event's next run may be writing d's fields.
-	if d.settling || d.source() == "" || d.deadline.Load() != limit {
+	if d.settling || d.event.Source == "" || d.deadline.Load() != limit {
 		return
 	}
 	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
-	if d.r.pool.outcomes.tryAdd(settlement{source: d.source(), outcome: o}) { // otherwise the next tick tries again
+	if d.r.pool.outcomes.tryAdd(settlement{source: d.event.Source, outcome: o}) { // otherwise the next tick tries again
 		d.reportedWorking = true
 	}
 }
@@ -340,7 +337,7 @@ func (d *delivery) runBegan(deadline int64) time.Time {
 
 func (d *delivery) runSince(began time.Time) roster.Run {
 	return roster.Run{
-		Subscription: d.r.sub.Name, Tap: d.r.sub.Tap, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
+		Subscription: d.r.sub.Name, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
 		Tenant: d.share.tenant.name, Fair: d.r.sub.FairBy != "", CanCancel: d.r.sub.canCancel(),
 		AggregateType: d.event.AggregateType, AggregateID: d.event.AggregateID,
 	}

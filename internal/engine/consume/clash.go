@@ -64,7 +64,7 @@ func (w *connectionWait) SetApart(ctx context.Context, earlier sibling.Repeat) (
 	}
 	reused, err := d.sharesOutboxWith(ctx, action.Digest(*earlier.Digest))
 	if reused {
-		d.ownSuffix.Store(new(string(action.SuffixOf(&d.event, d.Origin().ID))))
+		d.ownSuffix.Store(new(string(action.SuffixOf(d.shown(), d.Origin().ID))))
 	}
 	return reused, err
 }
@@ -97,7 +97,7 @@ func (d *delivery) suffix() string {
 	if inherited != "" && !d.ownKeyHasClashed() {
 		return inherited
 	}
-	return string(action.SuffixOf(&d.event, d.Origin().ID))
+	return string(action.SuffixOf(d.shown(), d.Origin().ID))
 }
 
 func (d *delivery) withSuffix(ctx context.Context) context.Context {
@@ -114,7 +114,7 @@ func (d *delivery) checkRepeat(ctx context.Context, earlier *sibling.Repeat) err
 	case err != nil:
 		return err
 	case isClash:
-		clash := &clashError{key: d.event.IdempotencyKey, earlier: earlier.EventID}
+		clash := &clashError{key: d.shown().IdempotencyKey, earlier: earlier.EventID}
 		d.clash.Store(clash)
 		return &event.PermanentError{Err: clash}
 	}

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/limiter"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -92,22 +93,17 @@ func (d *delivery) onReplaySubject() bool {
 	return strings.HasPrefix(strings.TrimPrefix(d.msg.Subject(), d.r.bus.Names.Prefix()), ".replay.")
 }
 
-// publishedAt is zero for a replay or a refill. An owner's retry that has waited in its row comes on the same subject, but
+// publishedAt is zero for a replay or a refill. A retry that has waited in its row comes on the same subject, but
 // raises no generation.
 func (d *delivery) publishedAt() time.Time {
-	if d.onReplaySubject() && (d.r.sub.Tap || d.event.Generation > 0) {
+	if d.onReplaySubject() && d.event.Generation > 0 {
 		return time.Time{}
 	}
 	return d.meta.Timestamp
 }
 
-// source returns the outbox that receives the delivery's outcome. It returns "" for a tap, which reports none.
-func (d *delivery) source() string {
-	if d.r.sub.Tap {
-		return ""
-	}
-	return d.event.Source
-}
+// shown returns the event as its handler and its inbox note have it.
+func (d *delivery) shown() *event.Event { return taps.Original(&d.event) }
 
 // faultPoint is called between the steps of a delivery. Crash tests set it, before anything runs, to kill the process
 // there.

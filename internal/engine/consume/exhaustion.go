@@ -212,7 +212,7 @@ func (d *delivery) settleFunction(handlers context.Context, f *invoke.Failure, t
 	switch rec := d.record; {
 	case rec.Status == meshtype.RecordDispatched:
 		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
+		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
 		d.count(attemptDead)
 		d.deadLetter(handlers)
@@ -303,7 +303,7 @@ func (d *delivery) countFunctionFailure(rec *meshtype.Record, run meshtype.Attem
 	}
 	both := fmt.Sprintf("OnExhausted failed: %s; the handler had failed with %s: %s", summary(f.Text), due.Code, summary(due.Message))
 	ledger.ConcludeFunction(rec, run, run.ErrorCode, both, next)
-	if d.source() != "" {
+	if d.event.Source != "" {
 		rec.Attempts = rec.Attempts[max(len(rec.Attempts)-attemptsKeptInOutage-1, 0):]
 	}
 }

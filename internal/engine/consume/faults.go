@@ -10,7 +10,6 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/meshtype"
 )
@@ -71,15 +70,11 @@ func (pool *Pool) missingPermission(ctx context.Context, subs []*Subscription) (
 	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
 	storing := pool.topology.RequireRights(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
 	for _, s := range subs {
-		acking := pool.topology.RequireRights(rights, meshtype.RoleHandler, topology.ConsumeSubjects(pool.bus.Names.EventsStream(), wire.DurableName(pool.bus.Names, s.kind(), s.Name))...)
-		switch {
-		case s.Tap:
-			missing = cmp.Or(missing, acking)
-		case acking != nil && storing != nil:
+		acking := pool.topology.RequireRights(rights, meshtype.RoleHandler, topology.ConsumeSubjects(pool.bus.Names.EventsStream(), pool.bus.Names.OwnerDurable(s.Name))...)
+		if acking != nil && storing != nil {
 			return true, acking
-		default:
-			missing = cmp.Or(missing, acking, storing)
 		}
+		missing = cmp.Or(missing, acking, storing)
 	}
 	return false, missing
 }

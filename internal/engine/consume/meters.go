@@ -36,7 +36,7 @@ type meters struct {
 	outcomes                       *prometheus.CounterVec
 	deliveries, redeliveries, dead *prometheus.CounterVec
 	overtime                       *prometheus.CounterVec
-	passed, batchSplits            *prometheus.CounterVec
+	batchSplits                    *prometheus.CounterVec
 	batchSize                      *prometheus.HistogramVec
 
 	folded map[string]bool // subscriptions whose event types share the label "(all)"
@@ -60,7 +60,6 @@ func newMeters() meters {
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
 		overtime:     counter("jetmesh_overtime_failures_total", "Failures that would have exhausted their event without the subscription's RetryFor, and failures of OnExhausted.", "subscription"),
-		passed:       counter("jetmesh_passed_over_total", "Events that a tap passed over, because it has never handled their type.", "subscription"),
 		batchSplits:  counter("jetmesh_handler_batch_splits_total", "Batches that failed or were rolled back, and whose events ran again in two halves.", "subscription"),
 		batchSize: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "jetmesh_handler_batch_size",
@@ -71,7 +70,7 @@ func newMeters() meters {
 }
 
 func (m *meters) all() []prometheus.Collector {
-	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.overtime, m.passed, m.batchSize, m.batchSplits}
+	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.overtime, m.batchSize, m.batchSplits}
 }
 
 // foldEventTypes bounds the number of series. Starting with the subscription that has the most event types, it merges
@@ -104,7 +103,6 @@ type subscriptionMeters struct {
 	other                          *routeMeters // for events without a registered handler
 	deliveries, redeliveries, dead prometheus.Counter
 	overtime                       prometheus.Counter // nil without RetryFor and OnExhausted
-	passed                         prometheus.Counter // counts skipped events; nil unless the tap skips unhandled types
 }
 
 type routeMeters struct {
@@ -120,9 +118,6 @@ func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 	}
 	if sub.RetryFor > 0 || sub.OnExhausted != nil {
 		s.overtime = m.overtime.WithLabelValues(sub.Name)
-	}
-	if sub.typeFilter != nil {
-		s.passed = m.passed.WithLabelValues(sub.Name)
 	}
 	for r := range sub.Routes {
 		label := r.EventType

@@ -18,7 +18,7 @@ const (
 )
 
 // missingHandlers remembers the event types that wait because no process handles them, as after a rollback. The process
-// reports them, since a row may lie in another outbox, and a tap has none.
+// reports them, since a row may lie in another outbox.
 type missingHandlers struct {
 	mu   sync.Mutex
 	seen map[string]map[[2]string]unhandledType // by subscription, then by consumer and type

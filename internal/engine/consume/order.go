@@ -176,6 +176,10 @@ func (o *order) renew(ctx context.Context) {
 func (o *order) restart(why error) {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
+	o.restartLocked(why)
+}
+
+func (o *order) restartLocked(why error) {
 	if o.tenure != nil && o.tenure.Err() == nil {
 		o.r.log.Warn().Err(why).Msg("ordered subscription restarting")
 		o.endTenure()
@@ -183,17 +187,14 @@ func (o *order) restart(why error) {
 }
 
 // restartIfRecreated records the creation time of the durable that was just bound. If the durable was recreated since
-// the previous bind, the buffered messages are invalid. It then restarts the subscription and returns true.
-func (o *order) restartIfRecreated(created time.Time) bool {
+// the previous bind, the buffered messages are invalid. It then restarts the subscription.
+func (o *order) restartIfRecreated(created time.Time) {
 	o.r.slots.mu.Lock()
-	before := o.durableCreated
-	o.durableCreated = created
-	o.r.slots.mu.Unlock()
-	if before.IsZero() || before.Equal(created) {
-		return false
+	defer o.r.slots.mu.Unlock()
+	if !o.durableCreated.Equal(created) {
+		o.restartLocked(errors.New("the durable was recreated"))
 	}
-	o.restart(errors.New("the durable was recreated"))
-	return true
+	o.durableCreated = created
 }
 
 // clear drops the buffered messages after the lease has ended. The server redelivers them.

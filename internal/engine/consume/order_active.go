@@ -64,7 +64,12 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		o.r.log.Info().Uint64("delivery", meta.Sequence.Consumer).Uint64("last_delivery", last).Msg("deliveries are missing, asking for them again")
 		o.r.slots.signalFreed()
 	}
-	if known := o.lanes.bySeq[h.seq]; known != nil {
+	known := o.lanes.bySeq[h.seq]
+	if known != nil && known.id != h.id { // the stream has lost its latest messages, and issues their sequences again
+		o.restartLocked(fmt.Errorf("message %d is now another event", h.seq))
+		return
+	}
+	if known != nil {
 		known.arrival.Store(h.arrival.Load()) // a redelivery of a buffered message: ack it under the new reply subject
 		return
 	}

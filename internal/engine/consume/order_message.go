@@ -43,7 +43,6 @@ type orderedMsg struct {
 	readAt        time.Time // when the content was loaded
 	interruptions uint64    // the runner's count of disconnects and stalls at arrival or at the last attempt's end
 	tries         int       // earlier attempts in this process
-	replay        int       // generation of the replay that runs on this message, or 0; see [delivery.replayInPlace]
 	due           time.Time // earliest time of the next attempt
 	heapIndex     int       // 1 + the index in lanes.waiting; 0 if it is not there
 	delivery      *delivery // the delivery that is handling the message, if any

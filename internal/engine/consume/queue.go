@@ -50,6 +50,9 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 	}
 	switch {
 	case rec == nil, rec.Generation < d.event.Generation:
+	case d.Ordered && rec.Status == meshtype.RecordDispatched:
+		// This copy is a repeat. Earlier events may have been repeated too, and have no record that would stop them.
+		d.event.Generation = rec.Generation
 	case rec.Generation > d.event.Generation, rec.Closed():
 		return sibling.QueueResult{Done: true}, nil
 	case rec.Exhausted:

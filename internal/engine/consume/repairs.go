@@ -25,7 +25,7 @@ func (pool *Pool) makeMarkKeepers(subs []*Subscription) {
 	for _, s := range subs {
 		for route := range s.Routes {
 			handlers = append(handlers, markkeeper.Handler{
-				Subscription: s.Name, Consumer: route.Consumer, EventType: route.EventType, Tap: s.Tap, DB: s.Databases[route],
+				Subscription: s.Name, Consumer: route.Consumer, EventType: route.EventType, NotedFor: s.Sources[route.Consumer], DB: s.Databases[route],
 			})
 		}
 	}
@@ -39,7 +39,7 @@ func (pool *Pool) makeMarkKeepers(subs []*Subscription) {
 // event from the processes on another database.
 func (pool *Pool) noteCanWait(s *Subscription) {
 	runsFlows := slices.ContainsFunc(s.Consumers(), func(c string) bool { return strings.HasPrefix(c, sibling.FlowConsumerPrefix) })
-	pool.keepers.SetCanWait(s.Name, !s.Tap && (s.Ordered || runsFlows))
+	pool.keepers.SetCanWait(s.Name, s.Ordered || runsFlows)
 }
 
 const repairPollInterval = 2 * time.Second
@@ -47,7 +47,7 @@ const repairPollInterval = 2 * time.Second
 // followRepairs reads the repairs until ctx ends, if the process has an owner with transactional handlers. An operator
 // can make any owner ordered. It reads them once before it returns, so that no such owner starts without them.
 func (pool *Pool) followRepairs(ctx context.Context, subs []*Subscription, running *sync.WaitGroup) error {
-	if !slices.ContainsFunc(subs, func(s *Subscription) bool { return !s.Tap && len(s.Databases) > 0 }) {
+	if !slices.ContainsFunc(subs, func(s *Subscription) bool { return len(s.Databases) > 0 }) {
 		return nil
 	}
 	read := func() error { return pool.keepers.ReadRepairs(ctx) }
@@ -86,7 +86,7 @@ func (d *delivery) repairStep() repairStep {
 		return runLater // the relay has sent it before it knew of the repair
 	}
 	loss := repairs.Approved(d.event.Consumer)
-	if loss == nil || d.ordered == nil || d.r.sub.Tap {
+	if loss == nil || d.ordered == nil {
 		return runNow
 	}
 	switch part := loss.Asked(d.event.Source); {

@@ -18,7 +18,7 @@ const attemptsKeptInOutage = 2
 
 // retryFor returns the RetryFor that applies to the event. The writer's limit wins at the owner.
 func (d *delivery) retryFor() time.Duration {
-	if d.event.MaxRetries != 0 && !d.r.sub.Tap {
+	if d.event.MaxRetries != 0 {
 		return 0
 	}
 	return d.r.sub.RetryFor
@@ -49,7 +49,7 @@ func (d *delivery) failingSince(rec *meshtype.Record) time.Time {
 
 // keepRetrying plans another attempt if the failure has exhausted the record.
 func (d *delivery) keepRetrying(rec *meshtype.Record, f *invoke.Failure) {
-	if d.source() != "" {
+	if d.event.Source != "" {
 		rec.Attempts = rec.Attempts[max(len(rec.Attempts)-attemptsKeptInOutage, 0):]
 	}
 	if !rec.Exhausted {

@@ -18,7 +18,6 @@ import (
 	"jetmesh/internal/engine/limiter"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/logging"
@@ -202,7 +201,7 @@ func (r *runner) consume(ctx, handlers, tenure context.Context) error {
 		if err := r.bind(ctx); err != nil {
 			return err
 		}
-		if r.order != nil && r.order.restartIfRecreated(r.consumer.CachedInfo().Created) {
+		if tenure != nil && tenure.Err() != nil {
 			return nil
 		}
 	}
@@ -213,7 +212,7 @@ func (r *runner) consume(ctx, handlers, tenure context.Context) error {
 	return err
 }
 
-func (r *runner) durableName() string { return wire.DurableName(r.bus.Names, r.sub.kind(), r.sub.Name) }
+func (r *runner) durableName() string { return r.bus.Names.OwnerDurable(r.sub.Name) }
 
 // streamCreatedAt returns the creation time of the stream that the runner pulls from now. It is zero before the first bind.
 func (r *runner) streamCreatedAt() time.Time {

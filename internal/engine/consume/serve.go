@@ -12,7 +12,6 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
@@ -190,7 +189,7 @@ func (pool *Pool) serverSettings(ctx context.Context, declared *Subscription) (_
 	if sub.assigned.Command != "" {
 		return &sub, pool.registry.Report(ctx, sub.Name, registry.StopReport{Assignment: sub.assigned.ID, Stopped: true})
 	}
-	switch info, err := pool.registry.DurableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
+	switch info, err := pool.registry.DurableInfo(ctx, pool.bus.Names.OwnerDurable(sub.Name)); {
 	case err == nil:
 		cfg := info.Config
 		sub.AckWait = ackWaitOf(cfg, declared)

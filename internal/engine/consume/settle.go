@@ -72,7 +72,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		o.Duration = took
 		o.Message = bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack, patience: d.patience()})
+		d.finish(handlers, settlement{source: d.event.Source, outcome: o, answer: message.Ack, patience: d.patience()})
 		return
 	case handlers.Err() != nil:
 		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.
@@ -127,7 +127,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if f != nil && ledger.Superseded(d.record, mine, d.r.bus.Instance) {
 			// This process's write did succeed, but the reply arrived after a later attempt had ended. Store the
 			// outcome anyway, or the delivery log would lack this attempt.
-			d.r.pool.outcomes.add(handlers, settlement{source: d.source(), outcome: d.outcomeOf(tried)})
+			d.r.pool.outcomes.add(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
 			// A concurrent delivery of the event failed, but this delivery succeeded.
@@ -148,7 +148,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	d.count(attemptOutcome(f, d.record))
 	switch {
 	case f == nil:
-		d.finish(handlers, settlement{source: d.source(), outcome: d.outcomeOf(d.record), answer: message.Ack})
+		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: message.Ack})
 	case d.record.Exhausted:
 		d.deadLetter(handlers)
 	default:
@@ -299,7 +299,7 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 // hasRow reports whether the event can wait in its outbox row. An ordered event cannot, because it would lose its place.
 // The row is presumed to exist until the relay sends the message back with [sibling.HeaderNoRow].
 func (d *delivery) hasRow() bool {
-	return d.source() != "" && d.ordered == nil && d.msg.Headers().Get(sibling.HeaderNoRow) == ""
+	return d.event.Source != "" && d.ordered == nil && d.msg.Headers().Get(sibling.HeaderNoRow) == ""
 }
 
 // shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours, and
@@ -317,7 +317,7 @@ func (d *delivery) retry(ctx context.Context) {
 		return
 	}
 	at := d.record.NextRetryAt
-	d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
+	d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: func(msg message) error {
 		return d.nakAfter(max(at.Sub(d.r.bus.Now()), 0))(msg)
 	}})
 }
@@ -366,12 +366,12 @@ func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 		return
 	}
 	o.Postponed = true
-	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
+	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: message.Ack})
 }
 
 // deadLetter stores the exhausted event's dead letter and outcome, and terminates the message.
 func (d *delivery) deadLetter(ctx context.Context) {
-	d.bury(ctx, &d.event, d.record, settlement{source: d.source(), outcome: d.outcomeOf(d.record)})
+	d.bury(ctx, &d.event, d.record, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record)})
 }
 
 // reject dead-letters a message that is not a jetmesh event. There is no row to settle.

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -34,9 +35,8 @@ type Subscription struct {
 	FairBy          string
 	Batches         *Batches // nil unless a handler takes batches
 
-	Tap        bool
-	typeFilter *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
-	Budget     *sibling.Budget // shared memory limit; nil if only message counts bound the runner
+	Sources    map[string]string // by consumer of a tap: the consumer whose events it gets
+	Budget     *sibling.Budget   // shared memory limit; nil if only message counts bound the runner
 	Routes     map[Route]Handler
 	Databases  map[Route]sibling.Database // the database of each handler made with outbox.Handle
 	Topics     map[Route]From             // the subscribed topics, each with its start
@@ -108,19 +108,7 @@ func (s *Subscription) route(e *event.Event) Route {
 	return r
 }
 
-// kind returns the kind of the subscription's durable: owner or tap.
-func (s *Subscription) kind() string {
-	if s.Tap {
-		return meshtype.KindTap
-	}
-	return meshtype.KindOwner
-}
-
-// retries returns the retry limit for an event. For an owner, the event's own MaxRetries overrides the subscription's.
+// retries returns the retry limit for an event. The event's own MaxRetries overrides the subscription's.
 func (s *Subscription) retries(e *event.Event) int {
-	n := e.MaxRetries
-	if n == 0 || s.Tap {
-		n = s.MaxRetries
-	}
-	return max(n, 0)
+	return max(cmp.Or(e.MaxRetries, s.MaxRetries), 0)
 }

@@ -67,7 +67,6 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	before := registry.RemovedMessages(stream)
 	c, err := stream.Consumer(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		r.bindAgain(fmt.Errorf("mesh: durable %s is gone: %w", name, err))
@@ -101,21 +100,12 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if moved {
 		registry.SetPosition(&next, d, stream.CachedInfo())
 	}
-	var gap *meshtype.Gap
-	if r.sub.Tap {
-		if gap, err = registry.DetectGap(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
-			return info, err
-		}
-	}
-	if !moved && next.Service == checkpoint.Service && next.Ahead == nil && checkpoint.Ahead == nil {
+	if !moved && next.Service == checkpoint.Service {
 		return info, nil
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
-	switch {
-	case errors.Is(err, meshtype.ErrConflict): // another process has just stored the checkpoint
+	if errors.Is(err, meshtype.ErrConflict) { // another process has just stored the checkpoint
 		return info, nil
-	case err == nil && gap != nil:
-		registry.LogGap(r.bus, r.sub.Name, *gap)
 	}
 	return info, err
 }

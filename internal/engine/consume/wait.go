@@ -54,7 +54,7 @@ type reportedWait struct {
 // reportWait returns the settlement of an event that waits in its process. Its outcome tells the row why, unless the row
 // knows that already.
 func (d *delivery) reportWait(o wire.Outcome) settlement {
-	if d.ordered == nil || d.source() == "" || d.r.sub.Budget != nil {
+	if d.ordered == nil || d.event.Source == "" || d.r.sub.Budget != nil {
 		return settlement{}
 	}
 	last := &d.ordered.reported
@@ -72,5 +72,5 @@ func (d *delivery) reportWait(o wire.Outcome) settlement {
 		report.Message = rec.ErrorMessage
 	}
 	report.StartedAt = o.StartedAt
-	return settlement{source: d.source(), outcome: report}
+	return settlement{source: d.event.Source, outcome: report}
 }

@@ -55,7 +55,9 @@ func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, s
 		}
 		if text := cloudevent.PercentEncode(string(data)); len(text) <= maxAttemptsBytes {
 			set(hdrDeadAttempts, text)
-			return st.bus.JS.PublishWithRetry(ctx, msg)
+			if len(short) == 0 || int64(msg.Size()) <= st.bus.Conn.MaxPayload() { // a tap's copy has taken some of the reserve
+				return st.bus.JS.PublishWithRetry(ctx, msg)
+			}
 		}
 		short = short[1:] // the loop ends, because an empty list always fits
 	}

@@ -10,7 +10,7 @@ import (
 // A Cause is the event or command whose handler wrote another.
 type Cause struct {
 	ID  string
-	Tap string // the handler's subscription if that is a tap; "" for the owner
+	Tap string // the handler's subscription, if that was a tap of an old release
 	// Action names the cause in a way that outlasts a restore, if its ID does not; see package action.
 	Action string
 }

@@ -32,8 +32,8 @@ const (
 type Handler struct {
 	Subscription, Consumer, EventType string
 
-	Tap bool
-	DB  sibling.Database // nil unless the handler is transactional
+	NotedFor string           // see [marks.Reader]
+	DB       sibling.Database // nil unless the handler is transactional
 }
 
 // Keepers has a keeper for each database of a process.
@@ -300,7 +300,7 @@ func (k *keeper) describe(u unmarked) (work []marks.Work) {
 	for _, h := range k.keepers.handlers {
 		key := readerKey{h.Subscription, h.Consumer}
 		if readers[key] == nil {
-			reader := marks.Reader{Subscription: h.Subscription, Consumer: h.Consumer, Tap: h.Tap, Types: map[string]bool{}}
+			reader := marks.Reader{Subscription: h.Subscription, Consumer: h.Consumer, NotedFor: h.NotedFor, Types: map[string]bool{}}
 			readers[key] = &marks.Work{Reader: reader, First: map[string]uint64{}}
 		}
 		// Count the handlers of other keepers too, since two pools may lead to the same database.

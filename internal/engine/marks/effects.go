@@ -75,7 +75,7 @@ func (k *Keeper) findMissing(ctx context.Context, c *comparison, work []Work) (m
 				keys = append(keys, e.NoteKey)
 			}
 		}
-		notes, err := ReadNotes(ctx, k.DB, w.Subscription, w.Consumer, keys)
+		notes, err := ReadNotes(ctx, k.DB, w.Subscription, w.NoteConsumer(), keys)
 		if err != nil {
 			return m, err
 		}

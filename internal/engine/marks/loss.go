@@ -10,7 +10,7 @@ import (
 // ReportRetention is how long doubts, refills and ended repairs are kept.
 const ReportRetention = 24 * time.Hour
 
-// TapLag is how long before a loss a tap's lost events may have been sent. No row records when a tap handled them.
+// TapLag is how long before a loss the lost events of an old release's tap may have been sent. It had no rows.
 const TapLag = time.Hour
 
 // Margin is how far a repair widens a lost period at both ends, for the differences between clocks.

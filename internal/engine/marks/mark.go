@@ -1,6 +1,7 @@
 package marks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -62,11 +63,15 @@ type mark struct {
 type Reader struct {
 	Subscription string `json:"subscription"`
 	Consumer     string `json:"consumer"`
-	Tap          bool   `json:"tap,omitempty"`
-	CanWait      bool   `json:"canWait,omitempty"` // its process stops it until a loss is repaired
+	NotedFor     string `json:"notedFor,omitempty"` // the consumer that its inbox notes name, if that is another
+	Tap          bool   `json:"tap,omitempty"`      // only read: a tap of an old release, which had no rows
+	CanWait      bool   `json:"canWait,omitempty"`  // its process stops it until a loss is repaired
 	// Types says for each handler's event type, which may be AnyType, whether the handler is transactional.
 	Types map[string]bool `json:"types"`
 }
+
+// NoteConsumer returns the consumer of the reader's inbox notes.
+func (r *Reader) NoteConsumer() string { return cmp.Or(r.NotedFor, r.Consumer) }
 
 // Key is the same for all owners that a consumer has had.
 func (r *Reader) Key() string {

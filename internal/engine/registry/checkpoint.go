@@ -21,9 +21,6 @@ func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.S
 	f.Ordered = d.Ordered
 	f.HoldOnFailure = d.HoldOnFailure
 	f.FairBy = d.FairBy
-	if !sameStream(f, stream) {
-		f.Counted = nil
-	}
 	f.StreamCreated = stream.Created
 	f.Seq = d.AckFloor
 	f.At = stream.TimeStamp

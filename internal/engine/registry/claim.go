@@ -41,14 +41,12 @@ func (f Checkpoints) release(ctx context.Context, key, subscription string) erro
 	return kv.DeleteUnless(ctx, f.Bucket, key, func(c claim) bool { return c.Subscription != subscription })
 }
 
-// Claim claims the subscription's name and, for an owner, its consumers. If one is taken, the error names the holder.
-func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
-	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
+// Claim claims the subscription's name and its consumers. If one is taken, the error names the holder.
+func (f Checkpoints) Claim(ctx context.Context, subscription string, consumers []string) (err error) {
+	want := claim{Subscription: subscription, Kind: meshtype.KindOwner, At: time.Now()}
 	keys := []string{floors.Name.Key(subscription)}
-	if kind == meshtype.KindOwner {
-		for _, c := range consumers {
-			keys = append(keys, floors.Owner.Key(c))
-		}
+	for _, c := range consumers {
+		keys = append(keys, floors.Owner.Key(c))
 	}
 	holders := make([]claim, len(keys))
 	if err := bus.EachTogether(len(keys), func(i int) error { _, _, err := f.Load(ctx, keys[i], &holders[i]); return err }); err != nil {
@@ -56,14 +54,14 @@ func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consu
 	}
 	var acquired []string
 	for i, key := range keys { // Claim in a fixed order, so that one of two competing subscriptions gets every key.
-		if holders[i].Subscription == subscription && holders[i].Kind == kind {
+		if holders[i].Subscription == subscription && holders[i].Kind == want.Kind {
 			continue
 		}
 		taken, holder, err := f.take(ctx, key, want)
 		if taken {
 			acquired = append(acquired, key)
 		}
-		if err == nil && (holder.Subscription != subscription || holder.Kind != kind) {
+		if err == nil && (holder.Subscription != subscription || holder.Kind != want.Kind) {
 			err = claimError(key, want, holder)
 		}
 		if err != nil {
@@ -85,8 +83,7 @@ func claimError(key string, want, holder claim) error {
 	if consumer, ok := strings.CutPrefix(key, floors.Owner.Key("")); ok {
 		return secondOwnerError(consumer, holder.Subscription, want.Subscription)
 	}
-	return &claimedError{fmt.Sprintf("mesh: %s is the name of another subscription, of kind %s: give this one, of kind %s, another name, or end the other with `jetmesh subs rm %s`",
-		want.Subscription, holder.Kind, want.Kind, want.Subscription)}
+	return &claimedError{fmt.Sprintf("mesh: %s is the name of a tap that an old release has stored: run `jetmesh setup`", want.Subscription)}
 }
 
 func secondOwnerError(consumer, owner, second string) error {
@@ -129,7 +126,7 @@ func (reg *Registry) RestoreClaims(ctx context.Context) error {
 			return err
 		}
 		for _, d := range list {
-			err := reg.Checkpoints.Claim(ctx, d.Kind, d.Subscription, d.Consumers)
+			err := reg.Checkpoints.Claim(ctx, d.Subscription, d.Consumers)
 			if err != nil && !errors.As(err, new(*claimedError)) {
 				return err
 			}
@@ -155,7 +152,7 @@ func (reg *Registry) ClaimedBy(ctx context.Context, consumer string) (string, er
 // checkConsumersFree returns an error if another owner's durable has one of the consumers.
 func checkConsumersFree(subscription string, consumers []string, list []meshtype.Durable) error {
 	for _, d := range list {
-		if d.Kind != meshtype.KindOwner || d.Subscription == subscription {
+		if d.Subscription == subscription {
 			continue
 		}
 		for _, c := range d.Consumers {

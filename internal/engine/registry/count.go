@@ -9,20 +9,19 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/retry"
 )
 
 // countBetween counts the stored messages that match filters in the inclusive range from..to. It uses a temporary
-// consumer with the given name, or a random name if that is empty. Concurrent publishes may inflate the count.
-func countBetween(ctx context.Context, stream jetstream.Stream, name string, filters []string, from, to uint64) (uint64, error) {
+// consumer. Concurrent publishes may inflate the count.
+func countBetween(ctx context.Context, stream jetstream.Stream, filters []string, from, to uint64) (uint64, error) {
 	if from > to {
 		return 0, nil
 	}
-	beyond, err := countFrom(ctx, stream, name, filters, to+1)
+	beyond, err := countFrom(ctx, stream, filters, to+1)
 	if err != nil {
 		return 0, err
 	}
-	all, err := countFrom(ctx, stream, name, filters, from)
+	all, err := countFrom(ctx, stream, filters, from)
 	return all - min(beyond, all), err
 }
 
@@ -44,31 +43,26 @@ func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.Con
 	if stream.CachedInfo().Config.Retention == jetstream.WorkQueuePolicy {
 		return 0, nil // a work queue has already deleted the acked messages
 	}
-	delivered, err := countBetween(ctx, stream, "", FiltersOf(d.Config), d.AckFloor.Stream+1, d.Delivered.Stream)
+	delivered, err := countBetween(ctx, stream, FiltersOf(d.Config), d.AckFloor.Stream+1, d.Delivered.Stream)
 	return delivered - min(delivered, uint64(d.NumAckPending)), err
 }
 
 // countConsumerTTL is when the server removes a counting consumer that was not deleted.
 const countConsumerTTL = 10 * time.Second
 
-func countFrom(ctx context.Context, stream jetstream.Stream, name string, filters []string, from uint64) (uint64, error) {
+func countFrom(ctx context.Context, stream jetstream.Stream, filters []string, from uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*countConsumerTTL)
 	defer cancel()
-	for {
-		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
-			Name: name, FilterSubjects: filters, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
-			AckPolicy: jetstream.AckNonePolicy, HeadersOnly: true, MemoryStorage: true, InactiveThreshold: countConsumerTTL,
-		})
-		if errors.Is(err, jetstream.ErrConsumerExists) && retry.Sleep(ctx, 50*time.Millisecond) == nil {
-			continue // another process is counting under this name, or died while counting
-		}
-		if err != nil {
-			return 0, fmt.Errorf("mesh: count messages: %w", err)
-		}
-		info := c.CachedInfo()
-		if err := stream.DeleteConsumer(ctx, info.Name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return 0, fmt.Errorf("mesh: count messages: %w", err)
-		}
-		return info.NumPending, nil
+	c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
+		FilterSubjects: filters, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
+		AckPolicy: jetstream.AckNonePolicy, HeadersOnly: true, MemoryStorage: true, InactiveThreshold: countConsumerTTL,
+	})
+	if err != nil {
+		return 0, fmt.Errorf("mesh: count messages: %w", err)
 	}
+	info := c.CachedInfo()
+	if err := stream.DeleteConsumer(ctx, info.Name); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return 0, fmt.Errorf("mesh: count messages: %w", err)
+	}
+	return info.NumPending, nil
 }

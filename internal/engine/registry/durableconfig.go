@@ -12,20 +12,19 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
 
 // DurableConfig returns the configuration of a subscription's durable. See [StartAtCheckpoint] for its start position.
-func DurableConfig(n meshtype.Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
+func DurableConfig(n meshtype.Names, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
 		filters = append(filters, n.ConsumerFilter(c))
 	}
 	cfg := jetstream.ConsumerConfig{
-		Durable:        wire.DurableName(n, kind, subscription),
-		Description:    bounds.Clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
+		Durable:        n.OwnerDurable(subscription),
+		Description:    bounds.Clip("owner of "+strings.Join(consumers, ", "), maxDescription),
 		FilterSubjects: filters,
 		DeliverPolicy:  jetstream.DeliverAllPolicy,
 		AckPolicy:      jetstream.AckExplicitPolicy,
@@ -34,7 +33,7 @@ func DurableConfig(n meshtype.Names, kind, subscription string, consumers []stri
 		// since a message that reaches MaxDeliver is stuck for ever.
 		MaxDeliver:    -1,
 		MaxAckPending: natsconn.MaxAckPending,
-		Metadata:      map[string]string{metaKind: kind, metaConsumers: strings.Join(consumers, ",")},
+		Metadata:      map[string]string{metaKind: meshtype.KindOwner, metaConsumers: strings.Join(consumers, ",")},
 	}
 	if ordered {
 		cfg.Metadata[MetaOrdered] = "true"
@@ -68,9 +67,7 @@ func CompareDurable(want, got jetstream.ConsumerConfig) error {
 				err, strings.Join(had, ", "), name, consumers)
 		}
 		err = fmt.Errorf("%w; to change its consumers run `jetmesh subs filter %s --subscribers %s`", err, name, consumers)
-		if want.Metadata[metaKind] == meshtype.KindOwner {
-			err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --subscribers CONSUMER`", err, name)
-		}
+		err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --subscribers CONSUMER`", err, name)
 	}
 	return err
 }
@@ -84,7 +81,7 @@ func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ack
 	if err != nil {
 		return err
 	}
-	cfg := DurableConfig(reg.bus.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
+	cfg := DurableConfig(reg.bus.Names, f.Subscription, f.Consumers, ackWait, f.Ordered)
 	SetHold(&cfg, f.HoldOnFailure)
 	SetFairBy(&cfg, f.FairBy)
 	if err := StartAtCheckpoint(ctx, &f, stream, &cfg); err != nil {

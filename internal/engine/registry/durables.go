@@ -17,7 +17,7 @@ import (
 // Metadata of a subscription's durable, by which relays know which consumers have a route. They are
 // stored on the server: renaming one orphans every durable there is.
 const (
-	metaKind      = "mesh.kind" // KindOwner or KindTap
+	metaKind      = "mesh.kind"
 	metaConsumers = "mesh.consumers"
 )
 
@@ -36,7 +36,7 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 	slices.SortFunc(list, func(a, b meshtype.Durable) int { return strings.Compare(a.Name, b.Name) })
 	reg.addFairQueues(ctx, list)
 	unanswered = slices.DeleteFunc(unanswered, func(name string) bool {
-		return !strings.HasPrefix(name, reg.bus.Names.OwnerDurable("")) && !strings.HasPrefix(name, reg.bus.Names.TapDurable(""))
+		return !strings.HasPrefix(name, reg.bus.Names.OwnerDurable(""))
 	})
 	if len(unanswered) > 0 {
 		return list, &meshtype.UnansweredError{Durables: unanswered}
@@ -47,9 +47,8 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 // DurableOf converts a JetStream consumer's info. It returns false if the consumer does not belong to a subscription.
 func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	cfg := info.Config
-	prefix, ok := map[string]string{meshtype.KindOwner: meshtype.Names{}.OwnerDurable(""), meshtype.KindTap: meshtype.Names{}.TapDurable("")}[cfg.Metadata[metaKind]]
-	subscription, named := strings.CutPrefix(cfg.Durable, prefix)
-	if !ok || !named {
+	subscription, named := strings.CutPrefix(cfg.Durable, meshtype.Names{}.OwnerDurable(""))
+	if !named || cfg.Metadata[metaKind] != meshtype.KindOwner {
 		return meshtype.Durable{}, false
 	}
 	d := meshtype.Durable{
@@ -89,9 +88,6 @@ func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
 	}
 	owners := map[string]string{}
 	for _, d := range list {
-		if d.Kind != meshtype.KindOwner {
-			continue
-		}
 		for _, consumer := range d.Consumers {
 			owners[consumer] = d.Name
 		}
@@ -102,9 +98,7 @@ func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
 // Owner returns the durable of the subscription that owns a consumer. It follows the consumer's claim, and lists all
 // durables only if that leads to none.
 func (reg *Registry) Owner(ctx context.Context, consumer string) (d meshtype.Durable, found bool, err error) {
-	owns := func(d meshtype.Durable) bool {
-		return d.Kind == meshtype.KindOwner && slices.Contains(d.Consumers, consumer)
-	}
+	owns := func(d meshtype.Durable) bool { return slices.Contains(d.Consumers, consumer) }
 	if !bounds.ValidName(consumer, bounds.MaxConsumer) {
 		return d, false, nil
 	}

@@ -20,11 +20,10 @@ import (
 // owner unchanged. It refuses an unordered heir of an owner that holds aggregates. Call it before the heir's durable is
 // created. It may be repeated.
 func (reg *Registry) Inherit(ctx context.Context, heir, consumer string, ordered bool) error {
-	removed, err := reg.removedOwners(ctx, consumer, heir)
-	if len(removed) == 0 {
+	former, err := reg.FormerOwner(ctx, consumer, heir)
+	if former == nil {
 		return err
 	}
-	former := slices.MaxFunc(removed, func(a, b *meshtype.Checkpoint) int { return a.At.Compare(b.At) })
 	if former.HoldOnFailure && !ordered {
 		return check.Errorf("ordered", "must be set, because the former owner %s holds aggregates on failure, and its held events would run; "+
 			"`jetmesh subs set` can end the hold afterwards", former.Subscription)
@@ -39,6 +38,16 @@ func (reg *Registry) Inherit(ctx context.Context, heir, consumer string, ordered
 		return err
 	}
 	return reg.passOn(ctx, former, checkpoint, consumer)
+}
+
+// FormerOwner returns the checkpoint of a consumer's latest removed owner, or nil. The next owner resumes there. It leaves
+// out the subscription named but.
+func (reg *Registry) FormerOwner(ctx context.Context, consumer, but string) (*meshtype.Checkpoint, error) {
+	removed, err := reg.removedOwners(ctx, consumer, but)
+	if len(removed) == 0 {
+		return nil, err
+	}
+	return slices.MaxFunc(removed, func(a, b *meshtype.Checkpoint) int { return a.At.Compare(b.At) }), nil
 }
 
 // handBack lets the earlier owners of a subscription's consumers resume where it has stopped, should one return as in a

@@ -152,8 +152,6 @@ func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *mesh
 	}
 	switch foreign := except(done.Consumers, from.Consumers); {
 	case err != nil:
-	case from.Kind == meshtype.KindTap || to.Kind == meshtype.KindTap:
-		err = refuseChange("only owners have consumers to move: change a tap with `jetmesh subs rename` or `jetmesh subs filter`")
 	case to.Durable != nil && len(except(done.Consumers, to.Consumers)) == 0:
 		done.Already = true
 	case from.Durable == nil && from.Floor.RenamedTo != "":

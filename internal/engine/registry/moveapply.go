@@ -33,7 +33,7 @@ func (reg *Registry) checkPlanSize(p *movePlan, from string) error {
 // applyMove replaces the durables by paused ones. Every step may be repeated.
 func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	from, to := p.From.Checkpoint.Subscription, p.To.Checkpoint.Subscription
-	if err := reg.Checkpoints.Claim(ctx, meshtype.KindOwner, to, nil); err != nil {
+	if err := reg.Checkpoints.Claim(ctx, to, nil); err != nil {
 		return err
 	}
 	// The checkpoint comes before the claims. Without it, a durable of the new name would deliver the whole stream again.

@@ -19,17 +19,13 @@ func (reg *Registry) Outstanding(ctx context.Context, subscription, consumer, ev
 		return oldest, fmt.Errorf("mesh: open stream %s: %w", reg.bus.Names.EventsStream(), err)
 	}
 	floor := uint64(0) // without a durable, a new one might receive every message
-	for _, name := range []string{reg.bus.Names.OwnerDurable(subscription), reg.bus.Names.TapDurable(subscription)} {
-		info, err := reg.DurableInfo(ctx, name)
-		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			continue
-		}
-		if err != nil {
-			return oldest, err
-		}
-		if info.NumPending == 0 && info.NumAckPending == 0 {
-			return oldest, nil
-		}
+	switch info, err := reg.DurableInfo(ctx, reg.bus.Names.OwnerDurable(subscription)); {
+	case errors.Is(err, jetstream.ErrConsumerNotFound):
+	case err != nil:
+		return oldest, err
+	case info.NumPending == 0 && info.NumAckPending == 0:
+		return oldest, nil
+	default:
 		floor = info.AckFloor.Stream
 	}
 	for _, subject := range []string{reg.bus.Names.EventSubject(consumer, eventType), reg.bus.Names.ReplaySubject(subscription, consumer, eventType)} {

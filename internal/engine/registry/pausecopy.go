@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
@@ -19,15 +21,13 @@ import (
 // A Pause is an operator's pause, with all that is needed to set it in an empty store. Postgres holds its JSON.
 type Pause struct {
 	Subscription string    `json:"subscription"`
-	Kind         string    `json:"kind"` // an owner, a tap, or kindQueue
+	Kind         string    `json:"kind"`
 	Consumers    []string  `json:"consumers"`
 	Until        time.Time `json:"until"`
 	By           string    `json:"by,omitempty"`
 
 	Revision uint64 `json:"-"` // of the document that holds the pause
 }
-
-const kindQueue = "queue"
 
 // Pauses lists the pauses that are in force. It leaves out the pause with which a change, such as a move, stops a
 // subscription: only the change's journal ends that, and a lost store has no journal.
@@ -45,7 +45,7 @@ func (reg *Registry) Pauses(ctx context.Context) (list []Pause, err error) {
 	err = reg.Checkpoints.All(ctx, floors.Queue.Key("*"), func(key string, data []byte, revision uint64) {
 		var q meshtype.Queue
 		if json.Unmarshal(data, &q) == nil {
-			all = append(all, Pause{strings.TrimPrefix(key, string(floors.Queue)), kindQueue, q.Consumers, q.PausedUntil, "", revision})
+			all = append(all, Pause{strings.TrimPrefix(key, string(floors.Queue)), meshtype.KindQueue, q.Consumers, q.PausedUntil, "", revision})
 		}
 	})
 	if err != nil {
@@ -70,7 +70,7 @@ func (reg *Registry) Pauses(ctx context.Context) (list []Pause, err error) {
 // checkpoints. A subscription without a durable gets a checkpoint without a position, so its durable begins paused.
 func (reg *Registry) RestorePause(ctx context.Context, p Pause) error {
 	var err error
-	if p.Kind == kindQueue || p.Kind == meshtype.KindTap && strings.HasPrefix(p.Subscription, hookstream.QueuePrefix) { // a copy from before the upgrade
+	if p.Kind == meshtype.KindQueue || p.Kind == taps.FormerKind && strings.HasPrefix(p.Subscription, hookstream.QueuePrefix) { // a copy from before the upgrade
 		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, floors.Queue.Key(p.Subscription), func(q *meshtype.Queue, found bool) bool {
 			if q.PausedUntil.After(reg.bus.Now()) {
 				return false
@@ -92,15 +92,18 @@ func (reg *Registry) RestorePause(ctx context.Context, p Pause) error {
 
 func (reg *Registry) restoreDurablePause(ctx context.Context, p Pause) error {
 	durable := reg.bus.Names.OwnerDurable(p.Subscription)
-	if p.Kind == meshtype.KindTap {
-		durable = reg.bus.Names.TapDurable(p.Subscription)
+	if p.Kind == taps.FormerKind { // a copy from before the upgrade
+		p.Consumers = slices.Clone(p.Consumers)
+		for i, source := range p.Consumers {
+			p.Consumers[i] = taps.Consumer(p.Subscription, source)
+		}
 	}
 	f, err := kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, found bool) bool {
 		if f.RenamedTo != "" || f.PausedUntil.After(reg.bus.Now()) {
 			return false
 		}
 		if !found {
-			*f = meshtype.Checkpoint{Subscription: p.Subscription, Kind: p.Kind, Consumers: p.Consumers}
+			*f = meshtype.Checkpoint{Subscription: p.Subscription, Kind: meshtype.KindOwner, Consumers: p.Consumers}
 		}
 		f.PausedUntil = p.Until
 		f.PausedBy = p.By

@@ -62,5 +62,5 @@ func (reg *Registry) setPause(ctx context.Context, name string, until time.Time,
 }
 
 func queueState(name string, q meshtype.Queue) meshtype.SubscriptionState {
-	return meshtype.SubscriptionState{Name: name, Kind: meshtype.KindTap, Consumers: q.Consumers, Queue: &q}
+	return meshtype.SubscriptionState{Name: name, Kind: meshtype.KindQueue, Consumers: q.Consumers, Queue: &q}
 }

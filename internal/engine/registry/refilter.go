@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
@@ -34,6 +33,9 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	if s.Floor != nil && s.Floor.RenamedTo != "" {
 		return 0, fmt.Errorf("mesh: subscription %s was renamed to %s", name, s.Floor.RenamedTo)
 	}
+	if consumers, err = reg.throughTaps(ctx, &s, consumers); err != nil {
+		return 0, err
+	}
 	if err := reg.checkIdle(ctx, s, o.Force); err != nil {
 		return 0, err
 	}
@@ -41,20 +43,21 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	if err != nil {
 		return 0, err
 	}
-	if s.Kind == meshtype.KindOwner {
-		list, err := reg.Durables(ctx)
-		if err == nil {
-			err = checkConsumersFree(name, consumers, list)
-		}
-		if err != nil {
-			return 0, err
-		}
+	list, err := reg.Durables(ctx)
+	if err == nil {
+		err = checkConsumersFree(name, consumers, list)
 	}
-	if err := reg.Checkpoints.Claim(ctx, s.Kind, name, consumers); err != nil {
+	if err != nil {
+		return 0, err
+	}
+	if err := reg.Checkpoints.Claim(ctx, name, consumers); err != nil {
+		return 0, err
+	}
+	if err := reg.removeTaps(ctx, except(s.Consumers, consumers)); err != nil {
 		return 0, err
 	}
 
-	durable := wire.DurableName(reg.bus.Names, s.Kind, name)
+	durable := reg.bus.Names.OwnerDurable(name)
 	checkpoint := meshtype.Checkpoint{}
 	if s.Floor != nil {
 		checkpoint = *s.Floor
@@ -95,10 +98,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 			return 0, err
 		}
 	}
-	if s.Kind == meshtype.KindOwner {
-		return again, reg.releaseClaims(ctx, name, consumers)
-	}
-	return again, nil
+	return again, reg.releaseClaims(ctx, name, consumers)
 }
 
 // refilterPosition returns the sequence after which a refiltered durable must start, and how many acked messages of the
@@ -126,6 +126,6 @@ func (reg *Registry) refilterPosition(ctx context.Context, stream jetstream.Stre
 		}
 		place = min(place, msg.Sequence-1)
 	}
-	again, err = countBetween(ctx, stream, "", kept, place+1, answered)
+	again, err = countBetween(ctx, stream, kept, place+1, answered)
 	return place, again, err
 }

@@ -15,7 +15,6 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
@@ -49,12 +48,12 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err := reg.checkIdle(ctx, old, force); err != nil {
 		return err
 	}
-	if err := reg.Checkpoints.Claim(ctx, old.Kind, to, nil); err != nil {
+	if err := reg.Checkpoints.Claim(ctx, to, nil); err != nil {
 		return err
 	}
 
 	// Mark the old checkpoint as renamed, which locks out processes that use the old name.
-	oldDurable := wire.DurableName(reg.bus.Names, old.Kind, from)
+	oldDurable := reg.bus.Names.OwnerDurable(from)
 	var ackWait time.Duration
 	if old.Durable != nil {
 		info, err := reg.DurableInfo(ctx, oldDurable)
@@ -93,24 +92,19 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err := readers.Rename(ctx, reg.Checkpoints.Bucket, from, to); err != nil {
 		return err
 	}
-	if err := taptypes.Rename(ctx, reg.Checkpoints.Bucket, from, to); err != nil {
-		return err
-	}
 
 	checkpoint.Subscription = to
 	checkpoint.RenamedTo = ""
 	checkpoint.Renames = append(checkpoint.Renames, meshtype.Rename{From: from, At: time.Now()})
-	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, wire.DurableName(reg.bus.Names, old.Kind, to), func(f *meshtype.Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *meshtype.Checkpoint, found bool) bool {
 		*f = checkpoint
 		return !found
 	})
 	if err != nil {
 		return err
 	}
-	if old.Kind == meshtype.KindOwner {
-		if err := reg.Checkpoints.transfer(ctx, checkpoint.Consumers, to); err != nil {
-			return err
-		}
+	if err := reg.Checkpoints.transfer(ctx, checkpoint.Consumers, to); err != nil {
+		return err
 	}
 	if ackWait > 0 {
 		if err := reg.makeDurable(ctx, checkpoint, ackWait); err != nil {
@@ -128,22 +122,9 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	return reg.Checkpoints.release(ctx, floors.Name.Key(from), from)
 }
 
-// MoveReplays republishes a subscription's replay messages in a half-open range of
-// sequences at the stream's end. Call it before trimming that range.
-func (reg *Registry) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
-	stream, err := reg.bus.Events(ctx)
-	if err != nil {
-		return err
-	}
-	return reg.copyReplays(ctx, stream, from, below, subscription, subscription)
-}
-
 func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
 	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e event.Event) error {
 		id := wire.ReplayID(e.ID, to, e.Generation)
-		if from == to {
-			id = wire.CopiedReplayID(e.ID, to, e.Generation, msg.Sequence)
-		}
 		return reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
 	})
 }
@@ -168,17 +149,13 @@ func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, nex
 
 // FormerNames are the names that a subscription had before.
 func (reg *Registry) FormerNames(ctx context.Context, subscription string) ([]string, error) {
+	var f meshtype.Checkpoint
+	_, _, err := reg.Checkpoints.Load(ctx, reg.bus.Names.OwnerDurable(subscription), &f)
 	var names []string
-	for _, kind := range []string{meshtype.KindOwner, meshtype.KindTap} {
-		var f meshtype.Checkpoint
-		if _, _, err := reg.Checkpoints.Load(ctx, wire.DurableName(reg.bus.Names, kind, subscription), &f); err != nil {
-			return nil, err
-		}
-		for _, r := range f.Renames {
-			names = append(names, r.From)
-		}
+	for _, r := range f.Renames {
+		names = append(names, r.From)
 	}
-	return names, nil
+	return names, err
 }
 
 // moveReplays republishes the old name's possibly unacked replays to the new name.

@@ -87,8 +87,6 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 // checkHold refuses a value of HoldOnFailure that the subscription or one of its processes cannot have.
 func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered, hold bool) error {
 	switch name := d.Subscription; {
-	case hold && d.Kind == meshtype.KindTap:
-		return check.Errorf("holdOnFailure", "is for owners: %s is a tap, and has no rows in which events could wait", name)
 	case hold && !ordered && d.HoldOnFailure:
 		return refuseChange("subscriber %s holds aggregates on failure, which needs order: %s", name,
 			setting.Name("set HoldOnFailure to false", "add --hold-on-failure=false"))

@@ -14,23 +14,10 @@ import (
 
 	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
-
-// livenessRank orders the states that share a name: live, then removed, then renamed.
-func livenessRank(s *meshtype.SubscriptionState) int {
-	switch {
-	case s.Durable != nil:
-		return 0
-	case s.Floor.RenamedTo == "":
-		return 1
-	}
-	return 2
-}
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
 func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.SubscriptionState, error) {
@@ -77,21 +64,11 @@ func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.Su
 	if !bounds.ValidName(name, bounds.MaxConsumer) {
 		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
-	durables := []string{reg.bus.Names.OwnerDurable(name), reg.bus.Names.TapDurable(name)}
-	found := make([]meshtype.SubscriptionState, len(durables))
-	err := bus.EachTogether(len(durables), func(i int) (err error) {
-		found[i], err = reg.stateOf(ctx, durables[i])
-		return err
-	})
-	if err != nil {
-		return meshtype.SubscriptionState{}, err
-	}
-	found = slices.DeleteFunc(found, func(s meshtype.SubscriptionState) bool { return s.Name != name })
-	if len(found) == 0 {
+	s, err := reg.stateOf(ctx, reg.bus.Names.OwnerDurable(name))
+	if err == nil && s.Name != name {
 		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
-	// A name has several states if it was renamed away or was once of the other kind. Prefer the live one.
-	return slices.MinFunc(found, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(livenessRank(&a), livenessRank(&b)) }), nil
+	return s, err
 }
 
 // stateOf reads a durable's checkpoint, and then the durable. If neither exists, the state is zero.
@@ -147,6 +124,9 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
+		if removed, tapErr := reg.removeLostTap(ctx, name); removed || tapErr != nil {
+			return done, tapErr
+		}
 		// The subscription may have ended earlier and left failure records.
 		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && bounds.ValidName(name, bounds.MaxConsumer) {
 			if left, forgetErr := reg.forgetFailures(ctx, name); forgetErr != nil || left != (meshtype.Ended{}) {
@@ -162,6 +142,11 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 	if err := reg.checkIdle(ctx, s, o.Force); err != nil {
 		return done, err
 	}
+	if s.Floor == nil || s.Floor.RenamedTo == "" {
+		if err := reg.removeTaps(ctx, s.Consumers); err != nil {
+			return done, err
+		}
+	}
 	if s.Durable != nil {
 		if _, err := reg.checkpointNow(ctx, s.Durable.Name); err != nil {
 			return done, err
@@ -170,7 +155,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 			return done, err
 		}
 	}
-	if s.Kind == meshtype.KindOwner && !o.Forget {
+	if s.Name != "" && !o.Forget {
 		if err := reg.handBack(ctx, name); err != nil {
 			return done, err
 		}
@@ -183,7 +168,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), floors.Limit.Key(name), floors.Retries.Key(name), floors.Recall.Key(name), floors.Assignment.Key(name), floors.Types.Key(name)); err != nil {
+		if err := reg.Checkpoints.Delete(ctx, reg.bus.Names.OwnerDurable(name), floors.Limit.Key(name), floors.Retries.Key(name), floors.Recall.Key(name), floors.Assignment.Key(name)); err != nil {
 			return done, err
 		}
 	}

@@ -14,6 +14,7 @@ type Queued struct {
 	Malformed  error  // why the message could not be parsed as an event
 	Seq        uint64 // sequence in the stream of queues
 	Unrecorded bool   // a recent lookup found no failure record, so skip the lookup
+	Ordered    bool   // the queue must end on each aggregate's newest event
 
 	MayStart func() bool     // checked just before the handler runs
 	Stopping <-chan struct{} // closed when the runner stops taking events, or replaces the handler

@@ -46,10 +46,9 @@ func (s Store) PutFairQueues(ctx context.Context, source string, queues map[stri
 	return err
 }
 
-// IsFair reports whether a relay may serve a durable's tenants in turn: it has FairBy, or taps events for webhook
-// endpoints.
+// IsFair reports whether a relay may serve a durable's tenants in turn: it has FairBy, or is a router of webhooks.
 func IsFair(d meshtype.Durable) bool {
-	return d.FairBy != "" || d.Kind == meshtype.KindTap && hookstream.IsWebhooks(d.Subscription)
+	return d.FairBy != "" || hookstream.IsRouter(d.Subscription)
 }
 
 // AddFairQueues sets the FairQueue of each fair durable whose consumers have waiting events in some outbox.

@@ -9,8 +9,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// WebhookConsumer is the consumer that subscribes to published event types on behalf of webhook endpoints. It has taps
-// but no owner.
+// WebhookConsumer is the consumer that subscribes to published event types on behalf of webhook endpoints. Their router
+// owns it.
 const WebhookConsumer = "webhook-topics"
 
 // Idle records since when a subscriber has had no running process. It is stored in NATS, so its JSON must stay
@@ -36,9 +36,7 @@ func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now 
 	owners := map[string]meshtype.Durable{}
 	for _, d := range durables {
 		for _, consumer := range d.Consumers {
-			if d.Kind == meshtype.KindOwner {
-				owners[consumer] = d
-			}
+			owners[consumer] = d
 		}
 	}
 	_, err = changeDocument(ctx, s, floors.IdleSubscribers, func(stored *map[string]Idle) bool {

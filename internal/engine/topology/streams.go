@@ -23,8 +23,8 @@ const maxNotifications, maxNotificationBytes = 10_000, 32 << 10
 
 const maxRulesBytes = 128 << 20 // bytes for rules and remembered notifications
 
-// maxCheckpointsBytes is the bucket's size in bytes. A subscription's checkpoint and claims take 1 KiB, or 25 KiB for a
-// tap with 100 gaps. Process registrations may use at most half of the bucket.
+// maxCheckpointsBytes is the bucket's size in bytes. A subscription's checkpoint and claims take about 1 KiB.
+// Process registrations may use at most half of the bucket.
 const maxCheckpointsBytes = 128 << 20
 
 // Size limits of the webhooks bucket, and of one endpoint's document with its settings, headers and secrets.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/roster"
@@ -33,13 +34,15 @@ func withCurrentVersion(metadata map[string]string) map[string]string {
 	return all
 }
 
-// A Conversion gives queues to the webhook endpoints that an old release has stored with a durable of their own.
+// A Conversion converts the taps and webhook endpoints that an old release has stored.
 type Conversion interface {
-	// Pending counts the endpoints that are left.
-	Pending(context.Context) (int, error)
+	Pending(context.Context) (Unconverted, error)
 	// Run needs all streams. It may be interrupted, and repeated.
 	Run(context.Context) error
 }
+
+// Unconverted counts what a [Conversion] has left to do.
+type Unconverted struct{ Endpoints, Taps int }
 
 // An Upgrade is what applying the topology would do to the data that NATS has stored.
 type Upgrade struct {
@@ -109,11 +112,11 @@ func (m *Manager) PlanUpgrade(ctx context.Context) (Upgrade, error) {
 	return Upgrade{From: from, To: roster.StoreVersion, Running: running}, err
 }
 
-// UnconvertedEndpoints counts the webhook endpoints that get their queue from the upgrade.
-func (m *Manager) UnconvertedEndpoints(ctx context.Context) (int, error) {
+// Unconverted counts the taps and webhook endpoints that the upgrade converts.
+func (m *Manager) Unconverted(ctx context.Context) (Unconverted, error) {
 	from, _, err := m.storedVersion(ctx)
 	if err != nil || from >= roster.StoreVersion {
-		return 0, err
+		return Unconverted{}, err
 	}
 	return m.Conversion.Pending(ctx)
 }
@@ -175,7 +178,7 @@ func (m *Manager) runByOldRelease(ctx context.Context) ([]string, error) {
 		return was != nil && is != nil && (is.NumWaiting > 0 || is.Delivered.Consumer != was.Delivered.Consumer)
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(isBusy)), func(name string) bool {
-		return !isBusy[name] && !isRead(m.bus.Names.OwnerDurable(name)) && !isRead(m.bus.Names.TapDurable(name))
+		return !isBusy[name] && !isRead(m.bus.Names.OwnerDurable(name)) && !isRead(taps.FormerDurable(name))
 	}), nil
 }
 

@@ -69,7 +69,7 @@ func (v *View) DeadAtOwners(own []string) []string {
 	v.mu.Lock()
 	if len(v.dead) > 0 {
 		for _, r := range v.mirror.Data().records {
-			if seqs := v.dead[r.EventID]; len(seqs) > 0 && !r.Closed() && slices.Contains(own, r.Source) && !v.isTapLocked(r.Subscription) {
+			if seqs := v.dead[r.EventID]; len(seqs) > 0 && !r.Closed() && slices.Contains(own, r.Source) && !v.isQueueLocked(r.Subscription) {
 				latest[r.EventID] = seqs[len(seqs)-1]
 			}
 		}

@@ -35,7 +35,7 @@ func (g *FailureGroup) Variants() []meshtype.FailureVariant {
 	return g.variants[:min(g.VariantCount, len(g.variants))]
 }
 
-// GroupsBeside groups the matching failed and skipped records that the caller's outbox has no row for: those of taps
+// GroupsBeside groups the matching failed and skipped records that the caller's outbox has no row for: those of webhook queues
 // and those of other outboxes. own lists that outbox's current and former source ids.
 func (v *View) GroupsBeside(f meshtype.RecordFilter, own []string) ([]*FailureGroup, meshtype.Freshness) {
 	return v.SearchGroupsBeside(f, ErrorFilter{}, own)
@@ -48,7 +48,7 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	defer v.mu.Unlock()
 	wanted := map[subscriptionOutbox]bool{}
 	for from := range v.mirror.Data().origins {
-		if tap := v.isTapLocked(from.subscription); tap && !f.OwnersOnly || !tap && !slices.Contains(own, from.source) {
+		if queue := v.isQueueLocked(from.subscription); queue && !f.OwnersOnly || !queue && !slices.Contains(own, from.source) {
 			wanted[from] = true
 		}
 	}

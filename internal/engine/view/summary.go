@@ -21,7 +21,7 @@ func (v *View) Summarize(f meshtype.RecordFilter) ([]meshtype.Summary, meshtype.
 	is := func(want, got string) bool { return want == "" || want == got }
 	list := tally.Summaries(v.counted(nil), func(k *TallyKey) bool {
 		return is(f.Subscription, k.Subscription) && is(f.Consumer, k.Consumer) && is(f.EventType, k.Type) &&
-			is(f.AggregateType, k.AggregateType) && is(f.Status, k.Status) && !(f.OwnersOnly && v.isTapLocked(k.Subscription))
+			is(f.AggregateType, k.AggregateType) && is(f.Status, k.Status) && !(f.OwnersOnly && v.isQueueLocked(k.Subscription))
 	})
 	return list, v.freshness()
 }

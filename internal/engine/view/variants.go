@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh/meshtype"
 )
@@ -21,7 +22,7 @@ type ErrorFilter struct {
 	Variants     []string // keys of [meshtype.FailureVariant]
 	Text         string   // case-insensitive substring of the error message
 	Source       string   // source id of the outbox that has the event
-	// OwnersOf, unless it is nil, admits only the failures of these consumers, at subscriptions that are known to be no taps.
+	// OwnersOf, unless it is nil, admits only the failures of these consumers, at subscriptions that are known to be owners.
 	OwnersOf []string
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
@@ -43,14 +44,13 @@ func (v *View) matcher(f ErrorFilter) func(*cachedRecord) bool {
 		return f.HiddenIn == nil || errorgroup.SearchBefore(f.Text, f.HiddenIn(r.Source))(r.text())
 	}
 	owned := func(r *cachedRecord) bool {
-		tap, known := v.taps[r.Subscription]
-		return known && !tap && slices.Contains(f.OwnersOf, r.Consumer)
+		return v.isOwner[r.Subscription] && slices.Contains(f.OwnersOf, r.Consumer)
 	}
 	return func(r *cachedRecord) bool {
 		return (f.OwnersOf == nil || owned(r)) && (f.Source == "" || f.Source == r.Source) &&
 			(len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
-			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.text()) && visible(r))
+			(f.Text == "" || (f.Unsearched == "" || !taps.IsSourceOrOn(r.Consumer, f.Unsearched)) && contains(r.text()) && visible(r))
 	}
 }
 

@@ -35,10 +35,10 @@ type View struct {
 	registry *registry.Registry
 	letters  *deadletter.Store
 
-	mu     sync.Mutex
-	mirror *mirror.Mirror[snapshot]
-	taps   map[string]bool     // the subscriptions that are taps
-	dead   map[string][]uint64 // sequences of dead letters by event id, the oldest first
+	mu      sync.Mutex
+	mirror  *mirror.Mirror[snapshot]
+	isOwner map[string]bool     // by subscription
+	dead    map[string][]uint64 // sequences of dead letters by event id, the oldest first
 
 	owners  map[string]string // subscriptions by the consumers that they own
 	retries map[string]int    // each subscription's MaxRetries, by floors.Retries
@@ -72,7 +72,7 @@ func newSnapshot() *snapshot {
 func New(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadletter.Store) *View {
 	v := &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
-		taps: map[string]bool{}, owners: map[string]string{},
+		isOwner: map[string]bool{}, owners: map[string]string{},
 		dead: map[string][]uint64{}, retries: map[string]int{},
 	}
 	v.mirror = mirror.New(mirror.Config[snapshot]{Lock: &v.mu, New: newSnapshot, Count: (*snapshot).count})
@@ -104,7 +104,7 @@ func (v *View) follow(ctx context.Context) {
 	_ = v.mirror.Follow(ctx, v.ledger.Source(">"), streamread.Follower{
 		OnError: failed, OnMessage: v.take,
 		OnCaughtUp: func(at streamread.Moment) {
-			if err := v.refreshTaps(ctx, &listed); err != nil {
+			if err := v.refreshOwners(ctx, &listed); err != nil {
 				if ctx.Err() == nil {
 					failed(err)
 				}
@@ -208,18 +208,17 @@ func (v *View) Parked() map[string]int {
 
 // An OverdueRetry is a version of a failure record whose next attempt should have run.
 type OverdueRetry struct {
-	Subscription, EventID, Consumer, EventType string
-	UpdatedAt                                  time.Time
-	Revision                                   uint64
+	Subscription, EventID string
+	Revision              uint64
 }
 
-// Overdue lists the records of taps and queues whose next attempt was due before a time.
+// Overdue lists the records of webhook queues whose next attempt was due before a time.
 func (v *View) Overdue(before time.Time) (list []OverdueRetry) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, r := range v.mirror.Data().records {
-		if r.Status == meshtype.RecordFailed && !r.Exhausted && r.NextRetryAt.Before(before) && v.isTapLocked(r.Subscription) {
-			list = append(list, OverdueRetry{r.Subscription, r.EventID, r.Consumer, r.EventType, r.UpdatedAt, r.revision})
+		if r.Status == meshtype.RecordFailed && !r.Exhausted && r.NextRetryAt.Before(before) && v.isQueueLocked(r.Subscription) {
+			list = append(list, OverdueRetry{r.Subscription, r.EventID, r.revision})
 		}
 	}
 	return list
@@ -256,7 +255,7 @@ func (v *View) List(f meshtype.RecordFilter, limit int, cursor string) (page []m
 	defer v.mu.Unlock()
 	var found []*cachedRecord
 	for _, r := range v.mirror.Data().records {
-		if r.revision < below && recordMatches(f, &r.Record) && !(f.OwnersOnly && v.isTapLocked(r.Subscription)) {
+		if r.revision < below && recordMatches(f, &r.Record) && !(f.OwnersOnly && v.isQueueLocked(r.Subscription)) {
 			found = append(found, r)
 		}
 	}
@@ -278,16 +277,15 @@ func (v *View) Freshness() meshtype.Freshness {
 	return v.freshness()
 }
 
-// IsTap reports whether a subscription is, or last was, a tap.
-func (v *View) IsTap(subscription string) bool {
+// IsQueue reports whether a subscription is, or last was, a webhook queue.
+func (v *View) IsQueue(subscription string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.isTapLocked(subscription)
+	return v.isQueueLocked(subscription)
 }
 
-func (v *View) isTapLocked(subscription string) bool {
-	tap, durable := v.taps[subscription]
-	return tap || !durable && strings.HasPrefix(subscription, hookstream.QueuePrefix)
+func (v *View) isQueueLocked(subscription string) bool {
+	return !v.isOwner[subscription] && strings.HasPrefix(subscription, hookstream.QueuePrefix)
 }
 
 // Subscriptions returns the sorted names of the subscriptions that have failure records.

@@ -45,11 +45,3 @@ func SubscriptionOf(n meshtype.Names, subject string) string {
 	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
 	return subscription
 }
-
-// DurableName returns the name of an owner's or a tap's durable.
-func DurableName(n meshtype.Names, kind, subscription string) string {
-	if kind == meshtype.KindTap {
-		return n.TapDurable(subscription)
-	}
-	return n.OwnerDurable(subscription)
-}

@@ -95,6 +95,8 @@ func (b *bench) fillOld(ctx context.Context) error {
 	const changes = `
 		select 'drop index ' || indexrelid::regclass, pg_get_indexdef(indexrelid) from pg_index where indrelid = $1::text::regclass and not indisprimary
 		union all
+		select format('alter table %s disable trigger keep_commit_order', $1), format('alter table %s enable trigger keep_commit_order', $1)
+		union all
 		select format('alter table %s set (fillfactor = 100, autovacuum_enabled = off)', $1),
 			format('alter table %s set (%s, autovacuum_enabled = on)', $1, array_to_string(reloptions, ', ')) from pg_class where oid = $1::regclass`
 	rows, err := b.pool.Query(ctx, changes, b.table("outbox"))

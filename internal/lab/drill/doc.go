@@ -9,9 +9,9 @@
 // # Workload
 //
 // Two databases write to the same consumers, each with its own relays and admin server. Some events are scheduled, and
-// some of these are cancelled. One subscription has a Limit. One consumer has only a tap until halfway through. Another
-// consumer's events fail until a bulk job replays them, and each admin server runs such jobs throughout. Subscriptions
-// are paused now and then.
+// some of these are cancelled. One subscription has a Limit. An ordered tap listens to two consumers, and one of them
+// has no owner until halfway through. Another consumer's events fail until a bulk job replays them, and each admin server
+// runs such jobs throughout. Subscriptions are paused now and then.
 //
 // Two of the three handler processes, and the reference application's handlers, have a Tenant and a pool of four
 // connections. The third has neither, and sets its own MaxAttempts and Timeout. All shorten their backoff and their

@@ -75,7 +75,6 @@ type drill struct {
 	mu               sync.Mutex
 	wipes, failovers []span
 	hookOutages      []span // see [Evidence]
-	routerGaps       []span // of the ordered endpoints' router, caused by a full stream
 	isolations       []isolation
 	runFindings      []Finding // problems seen during the run, as opposed to the oracle's findings
 	faultCounts      map[Kind]int

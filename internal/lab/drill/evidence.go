@@ -19,7 +19,7 @@ import (
 // Evidence is the oracle's only input.
 type Evidence struct {
 	Orders  []Order          // events that the business committed
-	Rows    []Row            // rows of both outboxes, without commands, copies of published events and events of flows
+	Rows    []Row            // rows of both outboxes, without commands, copies and events of flows
 	Effects map[string]int   // number of effects of transactional handlers, by event id
 	Journal []workload.Entry // entries of writers and handlers; each process's entries are in time order
 	Wipes   []span           // when the stream store was lost, or the time that it lost
@@ -40,10 +40,11 @@ type Evidence struct {
 	Flows FlowEvidence
 
 	Webhooks    map[Webhook]Receipt // every webhook that the receiver saw
-	HookOutages []span              // from each of Wipes until events reached the endpoints' queues again
-	RouterGaps  []span              // when the events were sent that a full stream took from the ordered endpoints' router
+	HookOutages []span              // from each of Wipes until all endpoints existed again
 
 	Isolations []isolation
+
+	TapSources []string // the consumers to which the tap listens
 }
 
 // An Order is the business's own row about an event.
@@ -79,15 +80,16 @@ const selectRows = `
 		coalesce(error_code, '') as error_code, coalesce(duplicate_of, '') as duplicate_of,
 		(select count(*) from mesh.outbox_attempt a where a.event_id = o.id and a.error_code <> '') as attempts, created_at, updated_at
 	from mesh.outbox o where consumer <> 'jetmesh-commands' and consumer not like '` + workload.StallPrefix + `%'
-		and consumer not like '` + workload.SubscriberPrefix + `%' and consumer not like '` + workload.FlowPrefix + `%'`
+		and consumer not like '` + workload.SubscriberPrefix + `%' and consumer not like '` + workload.FlowPrefix + `%'
+		and not ` + isTapCopy
 
 // collect reads the tables and journals. All processes must have stopped.
 func (d *drill) collect(ctx context.Context) (Evidence, error) {
 	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers, Faults: d.injected, Pauses: d.pauses}
 	e.Webhooks = d.receiver.ledger
 	e.HookOutages = d.hookOutages
-	e.RouterGaps = d.routerGaps
 	e.Isolations = d.isolations
+	e.TapSources = workload.TapSources
 	var err error
 	if e.Orders, err = queryAll[Order](ctx, d, `
 		select event_id::text, key, consumer, aggregate, n, round, due from drill_order where not cancelled order by aggregate, round, n`); err != nil {

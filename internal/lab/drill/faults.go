@@ -119,14 +119,10 @@ func (d *drill) injectNATSFault(ctx context.Context, f Fault) error {
 		d.recordWipe(from, time.Now())
 		return err
 	case Full:
-		from := time.Now()
 		if err := s.keepFull(ctx, f.For); err != nil {
 			d.logf("ballast: %v", err)
 		}
-		if err := s.removeBallast(ctx); err != nil {
-			return err
-		}
-		return d.noteRouterGaps(ctx, from)
+		return s.removeBallast(ctx)
 	}
 	return fmt.Errorf("drill: no fault %s for NATS", f.Kind)
 }

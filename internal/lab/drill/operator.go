@@ -89,14 +89,15 @@ func (d *drill) recoverAll(ctx context.Context) {
 	for _, database := range []string{eventsDB, secondDB, platformDB} {
 		t := terminal{d.jetmesh, serverVariables(d.servers.conductorURL(database), d.servers.natsURL()), filepath.Join(d.dir, "recover-"+database+".log")}
 		// Another fault may fail the command. The alarm then stays, and brings the next try.
-		if err := t.run(ctx, new(recoverResult), "recover", "--yes", "--wait", "0s"); err != nil && ctx.Err() == nil {
+		// It creates the streams if a wipe has just taken them.
+		if err := t.run(ctx, new(recoverResult), append([]string{"recover", "--yes", "--wait", "0s"}, d.topologyFlags()...)...); err != nil && ctx.Err() == nil {
 			d.logf("database %s: %v", database, err)
 		}
 	}
 }
 
 func serverVariables(databaseURL, natsURL string) []string {
-	return []string{"JETMESH_DATABASE_URL=" + databaseURL, "JETMESH_NATS_URL=" + natsURL}
+	return []string{"JETMESH_DATABASE_URL=" + databaseURL, "JETMESH_NATS_URL=" + natsURL, "JETMESH_BACKUP_KEY=" + backupKey}
 }
 
 // A recoverResult is the part of the JSON of `jetmesh recover` that the drill reads.

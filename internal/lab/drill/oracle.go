@@ -45,6 +45,7 @@ func (f Finding) String() string {
 //	schedule   No scheduled event entered the outbox early, and no cancelled event entered it at all.
 //	pause      No handler began during a pause. See [oracle.checkPauses].
 //	limit      No more handlers ran at once than the Limit allows. See [oracle.checkLimit].
+//	tap        The tap got every committed event of its sources, under the event's own id and in order.
 //	webhook    Every endpoint accepted all its events, in order if it is ordered. See [oracle.checkWebhooks].
 //
 // These rules apply to each subscriber of published events. See [oracle.checkLedger].
@@ -117,6 +118,7 @@ func Judge(e Evidence) []Finding {
 	o.checkIsolations()
 	o.checkLimit()
 	o.checkWebhooks()
+	o.checkTap()
 	o.checkLedger()
 	o.checkFlows()
 	return o.findings

@@ -104,6 +104,14 @@ func newStory(t *testing.T) *story {
 	return s
 }
 
+// tap lets a tap listen to the ordered consumer, and get some events.
+func (s *story) tap(names ...string) {
+	s.TapSources = []string{workload.Ordered}
+	for _, name := range names {
+		s.note(name, workload.Tapped, 1)
+	}
+}
+
 func (s *story) note(name, word string, attempt int) {
 	at := time.Duration(len(s.Journal)) * time.Millisecond
 	s.Journal = append(s.Journal, workload.Entry{At: at, Kind: word, EventID: s.fated[name], Attempt: attempt, Process: "test"})
@@ -252,6 +260,9 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 			s.forget(fine, workload.Begin, workload.Succeeded, workload.CutOff)
 			s.note(fine, workload.Tapped, 1)
 		}, "handled fine"},
+		{"tapped in order, and again", func(s *story) { s.tap(first, second, first, third) }, ""},
+		{"not tapped", func(s *story) { s.tap(first, third) }, "tap second"},
+		{"tapped out of order", func(s *story) { s.tap(first, third, second) }, "tap third"},
 		{"rolled back and tapped", func(s *story) { s.note("rolled back", workload.Tapped, 1) }, "phantom rolled back"},
 		{"a command is never executed", func(s *story) { s.forget(undo, workload.Executing, workload.Executed) }, "command undo"},
 		{"a command never succeeds", func(s *story) { s.forget(undo, workload.Executed) }, "command undo"},

@@ -66,6 +66,9 @@ func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (le
 	since, begun := time.Now(), time.Now()
 	for {
 		open, err := d.countUnseen(ctx) // first, because what a relay notices becomes open work
+		if err == nil && open == 0 {
+			open, err = d.countUntapped(ctx)
+		}
 		if err == nil {
 			var seen int
 			_, seen, err = d.count(ctx)

@@ -51,7 +51,7 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 			previous[order.Aggregate] = order
 			accepted := o.e.Webhooks[Webhook{e.name, ahead.EventID}].Accepted
 			waited := Row{CreatedAt: o.rows[ahead.EventID].CreatedAt, UpdatedAt: accepted}
-			if !e.ordered || !follows || inFlightDuring(o.e.HookOutages, waited) || inFlightDuring(o.e.RouterGaps, waited) {
+			if !e.ordered || !follows || inFlightDuring(o.e.HookOutages, waited) {
 				continue
 			}
 			n.InOrder++

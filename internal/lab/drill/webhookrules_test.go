@@ -30,8 +30,6 @@ func TestOracleJudgesTheReceiversLedger(t *testing.T) {
 		"lost by NATS":       {func(e *Evidence) { overtaken(e); e.HookOutages = []span{{at(1), at(8)}} }, nil},
 		"ends on an old one": {func(e *Evidence) { repeated(e); e.HookOutages = []span{{at(1), at(8)}} }, []string{"webhook-end"}},
 		"an earlier wipe":    {func(e *Evidence) { overtaken(e); e.HookOutages = []span{{at(-9), at(-1)}} }, []string{"webhook-order"}},
-		"refilled":           {func(e *Evidence) { overtaken(e); e.RouterGaps = []span{{at(0), at(1)}} }, nil},
-		"an earlier gap":     {func(e *Evidence) { overtaken(e); e.RouterGaps = []span{{at(-9), at(-1)}} }, []string{"webhook-order"}},
 		"wrong endpoint":     {func(e *Evidence) { e.Webhooks[Webhook{"plain", "first"}] = Receipt{at(1), at(1), 1, at(1)} }, []string{"phantom"}},
 	} {
 		e := Evidence{Webhooks: map[Webhook]Receipt{}}

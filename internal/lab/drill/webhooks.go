@@ -14,7 +14,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/retry"
 	hooks "jetmesh/webhook/endpoints"
 )
@@ -23,7 +22,7 @@ import (
 var allowReceiver = []string{"--webhook-ssrf-allowed-hosts", "127.0.0.1"}
 
 // startWebhooks starts the receiver and creates the endpoints. Until stop is called, it notes how long each
-// loss of NATS's data keeps events from their queues.
+// loss of NATS's data takes endpoints away.
 func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 	server := httptest.NewServer(&d.receiver)
 	for began := time.Now(); ; retry.Sleep(ctx, 200*time.Millisecond) {
@@ -40,7 +39,7 @@ func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 	watching.Go(func() {
 		for ; ctx.Err() == nil; retry.Sleep(ctx, time.Second) {
 			wipes := d.openWipes()
-			if len(wipes) == 0 || !d.routesAgain(ctx) {
+			if len(wipes) == 0 || !d.hasAllEndpoints(ctx) {
 				continue
 			}
 			d.mu.Lock()
@@ -53,18 +52,11 @@ func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 	return func() { cancel(); watching.Wait(); server.Close() }, nil
 }
 
-// routesAgain reports whether all endpoints exist, and the ordered ones' router takes the stream's new events.
-func (d *drill) routesAgain(ctx context.Context) bool {
+func (d *drill) hasAllEndpoints(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	m := d.servers.mesh
-	list, err := hooks.NewRegistry(m).Current(ctx)
-	if err != nil || len(list) < len(endpoints) {
-		return false
-	}
-	router, found, _ := m.Durable(ctx, m.Names.TapDurable(hooks.RouterOf(workload.Ordered)))
-	events, err := m.Events(ctx)
-	return found && err == nil && router.Delivered <= events.CachedInfo().State.LastSeq
+	list, err := hooks.NewRegistry(d.servers.mesh).Current(ctx)
+	return err == nil && len(list) >= len(endpoints)
 }
 
 func (d *drill) openWipes() []span {
@@ -73,33 +65,8 @@ func (d *drill) openWipes() []span {
 	return slices.Clone(d.wipes[len(d.hookOutages):])
 }
 
-// noteRouterGaps records the events that the stream has taken from the ordered endpoints' router since it was filled.
-// A relay stores such a gap before it trims. So a full stream without a gap excuses nothing.
-func (d *drill) noteRouterGaps(ctx context.Context, filled time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-	defer cancel()
-	retry.Sleep(ctx, 2*time.Second) // a relay may still be trimming
-	router := hooks.RouterOf(workload.Ordered)
-	gaps, err := d.servers.mesh.Gaps(ctx, router)
-	for err != nil && retry.Sleep(ctx, 250*time.Millisecond) == nil {
-		gaps, err = d.servers.mesh.Gaps(ctx, router)
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, gap := range gaps {
-		if gap.Until.After(filled) {
-			d.routerGaps = append(d.routerGaps, span{gap.Since, gap.Until})
-		}
-	}
-	return err
-}
-
 // createEndpoints creates the endpoints that are missing.
 func (d *drill) createEndpoints(ctx context.Context, receiverURL string) error {
-	// The stream is in commit order only once the consumer has an ordered owner.
-	if _, found, err := d.servers.mesh.Durable(ctx, d.servers.mesh.Names.OwnerDurable(workload.Ordered)); !found {
-		return cmp.Or(err, fmt.Errorf("%s has no owner yet", workload.Ordered))
-	}
 	c, err := d.login(ctx, admins[0])
 	if err != nil {
 		return err

@@ -76,7 +76,7 @@ func checkWait(w *world, f *facts, r *reader, e *event, row client.Event) {
 	saysSo := eventstate.IsPostponement(row.WaitReason.Code)
 	keepsOn := postpones(e.Script) && runs[len(runs)-1].postponed && runs[len(runs)-2].postponed
 	deniesIt := !saysSo && (row.State == client.EventRetrying || row.WaitReason.Code == "queued")
-	excused := len(w.twins(r, e)) > 0 || w.timesMarked(e.Mark) > 0 || len(f.rowsOf(r.name, e)) > 1
+	excused := len(w.twins(r, e)) > 0 || w.timesMarked(e.Mark) > 0 || len(f.rowsOf(r.rowConsumer(), e)) > 1
 	if w.checks("disagree", excused, "wait", row.Id) && (saysSo && !postpones(e.Script) || keepsOn && deniesIt && w.phase == healed) {
 		f.expect("disagree", r.name, "%s follows the script %q, but its row is %s, with the reason %q", e.Mark, e.Script, row.State, row.WaitReason.Code)
 	}
@@ -126,15 +126,13 @@ func checkTraces(w *world) {
 	}
 }
 
-// namesOnlyLosses reports whether the overview has only what no repair of the simulator brings back: a tap's gap, the
-// pause that a wipe has taken, or the order of a type that a subscriber has added.
+// namesOnlyLosses reports whether the overview has only what no repair of the simulator brings back: an endpoint's purged
+// events, the pause that a wipe has taken, or the order of a type that a subscriber has added.
 func (w *world) namesOnlyLosses(f *facts, o client.Overview) bool {
 	explained := map[string]bool{
-		"subscription_missed": slices.ContainsFunc(w.readers, func(r *reader) bool {
-			return r.owner != nil && slices.ContainsFunc(w.events, func(e *event) bool { return w.mayBeDropped(f, r, e) })
-		}),
-		"topic_late_history": slices.ContainsFunc(w.readers, func(r *reader) bool { return w.isOrdered(r) && w.gotHistoryApart(f, r) }),
-		"check_admin.pauses": w.wipedSince(w.began) && len(stateOf[pauseState](w).pauses) > 0,
+		"subscription_missed": w.reader("hook") != nil && slices.ContainsFunc(w.events, func(e *event) bool { return w.hookMayMiss(f, e) }),
+		"topic_late_history":  slices.ContainsFunc(w.readers, func(r *reader) bool { return w.isOrdered(r) && w.gotHistoryApart(f, r) }),
+		"check_admin.pauses":  w.wipedSince(w.began) && len(stateOf[pauseState](w).pauses) > 0,
 	}
 	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool {
 		return (c.NeedsPerson || c.Code == client.EventsFailing) && !explained[c.ErrorCode]

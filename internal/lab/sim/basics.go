@@ -132,7 +132,7 @@ func replayAll(w *world) {
 		}
 	}
 	for _, letter := range f.letters {
-		if r := w.reader(letter.Subscription); r != nil && r.owner != nil {
+		if r := w.reader(letter.Subscription); r != nil && r.hasQueue() {
 			for _, db := range w.databases {
 				w.decideLetter(w.admin(db), letter, hopeless(letter.TraceId))
 			}

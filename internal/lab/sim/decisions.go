@@ -42,6 +42,7 @@ var decisions = feature{
 		"edit": "replay-letter replay-letter replay replay-all edit", "skip": "replay-letter replay edit", "replay": "skip edit replay",
 	},
 	safety: checkDecisions,
+	atRest: checkUnskipped,
 }
 
 // A decision keeps an owner from running an event, until the next one.
@@ -58,6 +59,7 @@ type decisionState struct {
 	failed   []span // of the marks that operators have failed; each counts as an attempt
 	edits    []span // of marks
 	resets   []decision
+	unsent   []decision // skips of rows that were never sent, which no other decision has met
 }
 
 // onRow picks one of a mark's rows, and prefers those that are not handled.
@@ -133,7 +135,7 @@ func cancelRun(w *world, l line, db *database, row client.Event) bool {
 		return w.decided(row, false, err)
 	}
 	answer, err := w.admin(db).CancelRun(call(), row.Id, why)
-	if e := w.event(row.TraceId); answer.Code == "stopped" && !answer.Run.Tap && answer.Run.Attempt == 1 && e != nil && e.Script == "stuck" && time.Since(answer.Run.Since) < handlerTimeout {
+	if e := w.event(row.TraceId); answer.Code == "stopped" && answer.Run.Attempt == 1 && e != nil && e.Script == "stuck" && time.Since(answer.Run.Since) < handlerTimeout {
 		state := stateOf[decisionState](w)
 		state.resets = append(state.resets, decision{consumer: row.Consumer, mark: row.TraceId, eventID: row.Id, since: began})
 	}
@@ -152,9 +154,10 @@ func edit(w *world, _ line, db *database, row client.Event) bool {
 		fields["Script"] = ""
 	}
 	began, reopened := time.Now(), w.mayBeReopened(row)
+	editedBefore := slices.ContainsFunc(stateOf[decisionState](w).edits, func(s span) bool { return s.of == row.TraceId })
 	_, err = w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(fields)), Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
-		if !refused(err) && (row.Replaces != "" || w.rebuilt() || reopened) { // another edited event
+		if !refused(err) && (row.Replaces != "" || w.rebuilt() || reopened || r.source != "" && editedBefore) { // another edited event
 			r.repeats[row.TraceId]++
 		}
 	}
@@ -182,12 +185,14 @@ func (w *world) editMetRun(f *facts, r *reader, e *event) bool {
 // decidedAt returns the time by which an operator's decision has released the events behind a failed run, or zero.
 func (w *world) decidedAt(failed run) time.Time {
 	for _, d := range stateOf[decisionState](w).standing {
-		if d.consumer == failed.reader && d.mark == failed.Mark && !d.edited && d.since.After(failed.ended) {
+		if w.handlerOf(d.consumer) == failed.reader && d.mark == failed.Mark && !d.edited && d.since.After(failed.ended) {
 			return d.since.Add(w.settings.duration("poll"))
 		}
 	}
 	return time.Time{}
 }
+
+const wasSkipped = "an operator has skipped it"
 
 // wasEdited excuses a reader from an event's first payload. Held events still wait for the second.
 const wasEdited = "an operator has edited it"
@@ -195,12 +200,21 @@ const wasEdited = "an operator has edited it"
 func (w *world) decided(row client.Event, edited bool, err error) bool {
 	state := stateOf[decisionState](w)
 	if !refused(err) {
+		isFirst := !w.skippedMark(row.TraceId) && !slices.ContainsFunc(w.readers, func(r *reader) bool { return r.excused[row.TraceId] != "" })
+		state.unsent = filter(state.unsent, func(d decision) bool { return d.mark != row.TraceId })
+		if isFirst && !edited && row.PublishedAt.IsZero() {
+			state.unsent = append(state.unsent, decision{consumer: row.Consumer, mark: row.TraceId})
+		}
 		state.skipped = append(state.skipped, row.TraceId)
-		why := "an operator has skipped it"
+		why := wasSkipped
 		if r := w.reader(row.Consumer); edited && err == nil && r != nil && r.excused[row.TraceId] == "" {
 			why = wasEdited
 		}
-		w.excuse(row.Consumer, row.TraceId, why)
+		for _, r := range w.readersOf(row.Consumer) {
+			if r.rowConsumer() == row.Consumer || row.PublishedAt.IsZero() { // a row that was sent is copied all the same
+				r.excused[row.TraceId] = why
+			}
+		}
 		w.disturb(row.TraceId)
 	}
 	if err == nil {
@@ -212,7 +226,7 @@ func (w *world) decided(row client.Event, edited bool, err error) bool {
 func markFailed(w *world, _ line, db *database, row client.Event) bool {
 	_, err := w.admin(db).FailEvent(call(), row.Id, client.FailAction{Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
-		if !refused(err) { // its handler may be running, and the replay follows later events
+		if !refused(err) && r.rowConsumer() == row.Consumer { // its handler may be running, and the replay follows later events
 			r.unordered[row.TraceId] = true
 			if !r.once {
 				r.repeats[row.TraceId]++
@@ -251,13 +265,27 @@ func checkDecisions(w *world, f *facts) {
 	checkResets(w, f)
 	for _, d := range stateOf[decisionState](w).standing {
 		w.checks(map[bool]string{false: "overruled", true: "uncorrected"}[d.edited], w.hit(d.since.Add(-patience), d.since, "handler"), d.eventID)
-		for _, r := range f.runsOf(d.consumer, d.mark) {
+		for _, r := range f.runsOf(w.handlerOf(d.consumer), d.mark) {
 			deaf := w.hit(d.since.Add(-patience), r.began, r.process)
 			switch late := r.began.After(d.since.Add(2*time.Second)) && !deaf; {
 			case late && r.eventID == d.eventID:
 				w.fail("overruled", d.consumer, "%s was skipped at %s, and ran at %s", d.mark, w.clock(d.since), w.clock(r.began))
-			case late && d.edited && !r.Edited:
+			case late && d.edited && !r.Edited && r.reader == d.consumer: // a tap may have several rows for a mark
 				w.fail("uncorrected", d.consumer, "%s was edited at %s, and ran with its first payload at %s", d.mark, w.clock(d.since), w.clock(r.began))
+			}
+		}
+	}
+}
+
+// checkUnskipped: if an event was skipped before it was sent, and its owner has run it after all, so have its listeners.
+func checkUnskipped(w *world, f *facts) {
+	for _, d := range stateOf[decisionState](w).unsent {
+		for _, e := range filter(w.events, func(e *event) bool { return e.Mark == d.mark && len(f.effectsOf(d.consumer, d.mark)) > 0 }) {
+			for _, r := range filter(w.readers, func(r *reader) bool { return r.source == d.consumer && r.excused[d.mark] == wasSkipped }) {
+				excused := w.dutyUnlessExcused(f, r, e) != shall || w.waits(f, r, e) != ""
+				if w.checks("lost", excused, r.name, d.mark, "replayed") && len(f.runsOf(r.name, d.mark)) == 0 {
+					f.expect("lost", r.name, "%s was skipped and replayed, and has reached only its owner", d.mark)
+				}
 			}
 		}
 	}
@@ -271,7 +299,7 @@ func (w *world) skippedMark(mark string) bool {
 // checkResets: after a cancelled first run, or a replay that resets the attempts, the handler is told that it has all of them again.
 func checkResets(w *world, f *facts) {
 	for _, reset := range stateOf[decisionState](w).resets {
-		runs := filter(f.runsOf(reset.consumer, reset.mark), func(r run) bool { return r.eventID == reset.eventID && !r.began.Before(reset.since) })
+		runs := filter(f.runsOf(w.handlerOf(reset.consumer), reset.mark), func(r run) bool { return r.eventID == reset.eventID && !r.began.Before(reset.since) })
 		e := w.event(reset.mark)
 		if len(runs) == 0 || e == nil || runs[0].attempt == 0 {
 			continue
@@ -279,7 +307,7 @@ func checkResets(w *world, f *facts) {
 		next := runs[0]
 		spentUnseen := next.settings["batch"] != "0" || w.timesMarked(e.Mark) > 0 || w.mayHaveAwaitedNote(f, e, next)
 		excused := spentUnseen || w.shaken(reset.since, next.began, "admin", "relay", "handler")
-		if w.checks("attempts", excused, reset) && next.last-next.attempt+1 < next.settings.attempts(next.reader) {
+		if w.checks("attempts", excused, reset) && next.last-next.attempt+1 < next.settings.attempts() {
 			w.fail("attempts", reset.consumer, "after a reset or a cancelled run, attempt %d of %s is told that %d is the last", next.attempt, e.Mark, next.last)
 		}
 	}

@@ -71,13 +71,8 @@ func (s settings) timeout() time.Duration {
 	return cmp.Or(unlessDefaults(s, handlerTimeout), defaultTimeout)
 }
 
-// attempts returns the MaxAttempts that applies to a reader.
-func (s settings) attempts(reader string) int {
-	if reader == "audit" {
-		return maxAttempts
-	}
-	return cmp.Or(unlessDefaults(s, maxAttempts), defaultAttempts)
-}
+// attempts returns the MaxAttempts that applies to the handlers.
+func (s settings) attempts() int { return cmp.Or(unlessDefaults(s, maxAttempts), defaultAttempts) }
 
 // concurrency returns the most calls that a reader has in one process.
 func (s settings) concurrency(r *reader) int {

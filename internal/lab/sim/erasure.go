@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -40,7 +41,8 @@ func (w *world) erasedBetween(aggregate string, from, to time.Time) bool {
 
 func erase(w *world, l line) bool {
 	api, began, aggregate := w.adminAt(l), time.Now(), l.target()
-	jobs, err := api.EraseAggregate(client.WithOutbox(call(), "*"), client.EraseAction{AggregateType: "order", AggregateId: aggregate, SkipUnfinished: l.arg("skip") != "", Reason: "the history says so"})
+	jobs, err := api.EraseAggregate(client.WithOutbox(call(), "*"), client.EraseAction{AggregateType: "order", AggregateId: aggregate,
+		Tenant: l.arg("tenant"), SkipUnfinished: l.arg("skip") != "", Reason: "the history says so"})
 	if refused(err) {
 		return false
 	}
@@ -79,6 +81,23 @@ func checkErasedRuns(w *world, f *facts) {
 	}
 }
 
+// eraseForEachTenant names each tenant in turn, since jetmesh erases nothing if several have the aggregate and none is named.
+func eraseForEachTenant(w *world, aggregate string) bool {
+	tenants := map[string]bool{}
+	for _, e := range filter(w.events, func(e *event) bool { return e.Aggregate == aggregate && e.tenant != "" }) {
+		tenants[e.tenant] = true
+	}
+	if len(tenants) < 2 {
+		tenants = map[string]bool{"": true}
+	}
+	for _, tenant := range slices.Sorted(maps.Keys(tenants)) {
+		if !erase(w, line{"erase", aggregate, "skip=yes", "tenant=" + tenant}) {
+			return false
+		}
+	}
+	return true
+}
+
 // checkErased repeats the erasures, as the manual says, and then searches all tables and streams.
 func checkErased(w *world) {
 	erased := *stateOf[erasedMarks](w)
@@ -86,7 +105,7 @@ func checkErased(w *world) {
 	for mark := range erased {
 		if aggregate := w.event(mark).Aggregate; !done[aggregate] {
 			done[aggregate] = true
-			if !erase(w, line{"erase", aggregate, "skip=yes"}) {
+			if !eraseForEachTenant(w, aggregate) {
 				w.fail("unfinished", "erase", "the erasure of %s fails in a healthy mesh", aggregate)
 				return
 			}

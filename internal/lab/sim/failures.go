@@ -83,7 +83,7 @@ func (w *world) follow(ctx context.Context, p payload, earlier int, timeout time
 
 // waitsForTomorrow reports whether a reader follows that script. Only a row can be replayed before its retry, and only
 // while such events do not fill the relay's bound of lag.
-func (w *world) waitsForTomorrow(r *reader) bool { return r.owner == nil && !w.history.has("lag=2") }
+func (w *world) waitsForTomorrow(r *reader) bool { return !r.hasQueue() && !w.history.has("lag=2") }
 
 // laggards makes a subscription's handler slow for a while, so that it falls behind.
 var laggards = feature{

@@ -155,8 +155,7 @@ func checkSlotIsKept(w *world, f *facts, quiet *event, marks []string, since tim
 		return
 	}
 	for _, r := range w.readers {
-		hooked := w.reader("hook") != nil && w.settings["hooked"] == r.name
-		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked || w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
+		if r.hasQueue() || w.duty(f, r, quiet) != shall || !w.checks("unfair", w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
 			continue
 		}
 		if r.once && w.settings.concurrency(r) == 1 { // the handlers share a single connection, which leaves none either
@@ -186,8 +185,7 @@ func (w *world) promisesTurns(since time.Time) bool {
 // checkTurn: a quiet tenant's event waits only for the events that were on their way, and not for the rest of a flood.
 func checkTurn(w *world, f *facts, quiet *event) {
 	for _, r := range w.readers {
-		hooked := w.reader("hook") != nil && w.settings["hooked"] == r.name // an owner must not set the pace of an endpoint
-		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked || w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
+		if r.hasQueue() || w.duty(f, r, quiet) != shall || !w.checks("unfair", w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
 			continue
 		}
 		ahead := map[string]bool{}
@@ -205,13 +203,4 @@ func checkTurn(w *world, f *facts, quiet *event) {
 			w.fail("unfair", r.name, "%s of a quiet tenant has waited for %d events of a flood", quiet.Mark, len(ahead))
 		}
 	}
-}
-
-// tookTurnsBefore reports whether two tenants' events may have been sent in turn before a tap asked for their order.
-func (w *world) tookTurnsBefore(f *facts, r *reader, a, b *event) bool {
-	if r.name != "audit" || a.tenant == b.tenant || !w.mayBeFair() {
-		return false
-	}
-	start, _ := f.firstStart(func(s settings) bool { return s["tap"] == "yes" })
-	return w.settings["ordered"] == "no" && a.written.Before(start.started)
 }

@@ -20,8 +20,6 @@ type oldFault struct {
 	edits [][3]string
 }
 
-// One old fault has no history: a handover that waits for another event's retry. It needs an event that comes from no
-// outbox, and the simulator makes none. TestHandoverDoesNotWaitForTheRetryOfAnotherEvent guards it.
 var oldFaults = []oldFault{
 	{"a lease outlives a clean stop", "lease-outlives-a-clean-stop", [][3]string{
 		{"internal/engine/consume/order_lease.go", "!errors.Is(err, errStaleLeaseWrite) {\n\t\t\treturn err", "FAULT || @"}}},
@@ -29,8 +27,6 @@ var oldFaults = []oldFault{
 		{"outbox/internal/relay/settle.go", "(u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "SQL_FAULT or @"}}},
 	{"subscribing after a lost store moves the place", "subscribe-after-a-lost-store", [][3]string{
 		{"outbox/topics/subscribe.go", "!known && len(reports) == 0:", "!FAULT && @"}}},
-	{"an ordered tap does not get commit order", "ordered-tap-after-a-lost-publish", [][3]string{
-		{"outbox/internal/relay/route.go", "if !d.Ordered {", "if !d.Ordered || FAULT && d.Kind != mesh.KindOwner {"}}},
 	{"an edited event's dead letter can be replayed", "dead-letter-of-an-edited-event", [][3]string{
 		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
 		{"outbox/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
@@ -46,6 +42,10 @@ var oldFaults = []oldFault{
 		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
 		{"outbox/replace.go", "holds = durable.HoldOnFailure", "@ && !FAULT"}}},
+	{"an event keeps its number although another commits first", "event-is-written-first-and-commits-last", [][3]string{
+		{"outbox/migrations/0058_commit_order.up.sql", "not found or", "SQL_FAULT or @"}}},
+	{"a replay that fails loses its place", "replay-in-place-meets-a-restart", [][3]string{
+		{"internal/engine/consume/admit.go", "retrying := rec.Status", "retrying := !FAULT && rec.Status"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
 		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withHolding(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
 	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{
@@ -75,13 +75,15 @@ var oldFaults = []oldFault{
 	{"hanging calls hold every slot", "tenants-whose-calls-hang", [][3]string{
 		{"internal/engine/consume/fair_slots.go", "!s.sharesLocked() || s.surplus.overflows", "FAULT || @"}}},
 	{"an ordered subscriber goes on after a restore", "restore-under-running-services", [][3]string{
-		{"internal/engine/consume/repairs.go", "!s.Tap && (s.Ordered || runsFlows)", "!FAULT && @"}}},
+		{"internal/engine/consume/repairs.go", "s.Ordered || runsFlows", "!FAULT && (@)"}}},
 	{"a new order is dropped for a lost one's key", "order-number-is-issued-again", [][3]string{
 		{"internal/engine/consume/clash.go", "isClash, err := d.clashesWith(ctx, (*action.Digest)(earlier.Digest))", "if FAULT { return nil }; @"}}},
 	{"the follow-up of a replayed clash is dropped", "key-is-used-again-after-a-purge", [][3]string{
 		{"internal/engine/consume/clash.go", `d.runSuffix == ""`, "FAULT || @"}}},
 	{"the follow-up of another aggregate's key is dropped", "key-goes-to-another-aggregate", [][3]string{
 		{"internal/engine/consume/clash.go", "earlier.Digest == nil", "FAULT || @"}}},
+	{"a replay of an unsent event reaches no listener", "skipped-event-is-replayed-for-its-listeners", [][3]string{
+		{"outbox/internal/tapcopy/replayed.go", "if len(rows) == 0 {", "if FAULT || len(rows) == 0 {"}}},
 	{"a reused key hides a vanished event", "reused-key-hides-a-vanished-event", [][3]string{
 		{"internal/recovery/writtenagain.go", "e.WrittenAgain = s.Payload == \"\" ||", "@ FAULT ||"}}},
 }

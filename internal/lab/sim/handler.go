@@ -17,7 +17,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// The settings of a service that has its own. Taps and webhooks always have these attempts.
+// The settings of a service that has its own. Webhooks always have these attempts.
 const (
 	maxAttempts    = 3
 	ownConcurrency = 2
@@ -188,8 +188,8 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 		i.world.fail("misinformed", reader, "attempt %d of %s has no PublishedAt, although it is no replay", d.Attempt, d.Data.Mark)
 	}
 	r := &run{
-		payload: d.Data, reader: reader, process: i.name, settings: i.settings, eventID: d.ID, attempt: d.Attempt, last: d.MaxAttempts,
-		sequence: cmp.Or(d.Position, d.Sequence), began: time.Now(),
+		payload: d.Data, reader: reader, process: i.name, settings: i.settings, eventID: i.world.rowOf(reader, d), attempt: d.Attempt, last: d.MaxAttempts,
+		sequence: cmp.Or(d.Position, d.Sequence), began: time.Now(), told: identity{d.Consumer, d.ID, d.IdempotencyKey},
 	}
 	earlier := 0
 	batch, inBatch := ctx.Value(batchKey{}).(*batchCall)

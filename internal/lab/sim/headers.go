@@ -255,7 +255,7 @@ func checkPassages(w *world, f *facts) {
 	defer passed.Unlock()
 	runs := map[passage]int{}
 	for _, r := range f.runs {
-		p := passage{r.process, r.eventID, r.attempt}
+		p := passage{r.process, r.told.id, r.attempt}
 		runs[p]++
 		if r.attempt > 0 && w.reader(r.reader) != nil && w.checks("middleware", false, p) && runs[p] > passed.count[p] {
 			w.fail("middleware", r.reader, "attempt %d of %s has not passed through it", r.attempt, r.Mark)

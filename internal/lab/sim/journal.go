@@ -31,6 +31,7 @@ type run struct {
 	reader, process string
 	settings        settings // of the process
 	eventID         string
+	told            identity
 	attempt, last   int // 0 for a webhook
 	offers          int // earlier calls that had the event; one that takes a batch may not have reached it
 	sequence        int64

@@ -21,6 +21,11 @@ var ordering = feature{
 	},
 }
 
+// followsOrdering reports whether the setting ordered applies to a reader.
+func (w *world) followsOrdering(r *reader) bool {
+	return !r.hasQueue() && (!r.isTap() || w.settings["tap-ordered"] == "no")
+}
+
 // reorder changes the durables first, and then the code. Until both agree, a process follows the durable.
 func reorder(w *world, l line) bool {
 	to := l.arg("ordered")
@@ -31,15 +36,13 @@ func reorder(w *world, l line) bool {
 		defer r.holdUp().end()
 	}
 	w.deploy("ordered", "no")
-	handlers := filter(w.readers, func(r *reader) bool {
-		return r.name != "hook" && (r.name != "audit" || w.settings["tap-ordered"] == "no")
-	})
+	handlers := filter(w.readers, w.followsOrdering)
 	for _, r := range handlers {
 		r.orderedSince = time.Time{}
 		r.holds = r.holds || to == "hold"
 	}
 	for _, r := range handlers {
-		ordered, hold := to != "no", to == "hold" && r.owner == nil
+		ordered, hold := to != "no", to == "hold"
 		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
 			return op.Mesh.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered, HoldOnFailure: &hold}, 30*time.Second)
 		})
@@ -52,7 +55,7 @@ func reorder(w *world, l line) bool {
 		if r.holds && to != "hold" {
 			r.released = time.Now()
 		}
-		r.holds = to == "hold" && r.owner == nil
+		r.holds = to == "hold"
 		if to != "no" {
 			r.orderedSince = time.Now()
 		}
@@ -77,7 +80,8 @@ func checkOrder(w *world, f *facts) {
 // precedes reports whether the manual promises an order for two events.
 func precedes(a, b *event) bool {
 	return a.void == "" && b.void == "" && a.outbox == b.outbox && a.Aggregate == b.Aggregate && a.consumer == b.consumer &&
-		a.parent == nil && a.notBefore.IsZero() && b.notBefore.IsZero() && a.committed.Before(b.written)
+		a.parent == nil && a.notBefore.IsZero() && b.notBefore.IsZero() &&
+		(a.committed.Before(b.written) || a.nth > 0 && a.nth < b.nth)
 }
 
 func checkPair(w *world, f *facts, r *reader, a, b *event) {
@@ -93,7 +97,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) {
 		return
 	}
-	if !w.checks("order", r.unordered[a.Mark] || w.tookTurnsBefore(f, r, a, b) || a.consumer == "" && w.mayCatchUp(f, r, a, b), r.name, a.Mark, b.Mark) {
+	if !w.checks("order", r.unordered[a.Mark] || a.consumer == "" && w.mayCatchUp(f, r, a, b), r.name, a.Mark, b.Mark) {
 		return
 	}
 	w.acted("ordering")
@@ -104,7 +108,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	earlier := filter(runsA, func(run run) bool { return !run.began.After(second.began) })
 	gaveUp := slices.ContainsFunc(earlier, func(run run) bool { return run.attempt > 0 && run.attempt >= run.last }) || a.Script == "poison" || a.Script == "bad" ||
 		len(earlier) >= maxAttempts && (r.name == "hook" || w.kills.Load() > 0)
-	if !w.checks("order", gaveUp && !r.holds || r.owner != nil && w.mayBeDropped(f, r, a) || w.awaitsHookRepair(r, a) || w.mayBeOvertaken(f, r, a), r.name, a.Mark, b.Mark) {
+	if !w.checks("order", gaveUp && !r.holds || w.mayLackPlaceInQueue(f, r, a) || w.mayBeOvertaken(f, r, a), r.name, a.Mark, b.Mark) {
 		return
 	}
 	place := func(e *event) int {

@@ -27,10 +27,10 @@ var outages = feature{
 
 const heavyFailureScript = "heavy-fail"
 
-// retryFor returns the RetryFor that applies to a reader. A tap's retries would outlast the stream's retention.
+// retryFor returns the RetryFor that applies to a reader.
 func (s settings) retryFor(reader string) time.Duration {
 	switch {
-	case reader == "audit" || reader == "hook":
+	case reader == "hook":
 		return 0
 	case s.keepsDefaults():
 		return defaultRetryFor
@@ -131,7 +131,7 @@ func checkRetryFor(w *world, f *facts) {
 				}
 			}
 			overdue := filter(runs, func(run run) bool { return !run.succeeded && run.began.Sub(first.ended) > limit+time.Second })
-			if w.checks("retry-for", repeated, "end", r.name, e.Mark) && len(overdue) > 1 && len(runs) > latest.settings.attempts(r.name) {
+			if w.checks("retry-for", repeated, "end", r.name, e.Mark) && len(overdue) > 1 && len(runs) > latest.settings.attempts() {
 				w.fail("retry-for", r.name, "%s has failed %d times after its RetryFor of %s", e.Mark, len(overdue), limit)
 			}
 		}

@@ -49,8 +49,8 @@ func (w *world) waits(f *facts, r *reader, e *event) string {
 	if w.standsStill(r) {
 		return awaitsRepair
 	}
-	if owner := w.reader(r.consumer()); owner != nil && owner != r && len(f.effectsOf(owner.name, e.Mark)) == 0 {
-		return w.waits(f, owner, e) // the event may not be in the stream yet
+	if owner := w.reader(r.source); owner != nil && e.consumer == "" && len(f.effectsOf(owner.name, e.Mark)) == 0 {
+		return w.waits(f, owner, e) // the source may not have its copy yet
 	}
 	return ""
 }
@@ -63,7 +63,7 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 		return "is exhausted"
 	case (postpones(e.Script) && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
 		return "is postponed"
-	case e.Script == "fail" && !w.mended.Load() && r.owner == nil && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(r run) bool { return r.settings.keepsDefaults() }):
+	case e.Script == "fail" && !w.mended.Load() && !r.hasQueue() && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(r run) bool { return r.settings.keepsDefaults() }):
 		return "is retried"
 	}
 	return ""
@@ -74,19 +74,19 @@ func (f *facts) rowsOf(consumer string, e *event) []client.Event {
 }
 
 func (f *facts) hasNoOpenRow(r *reader, e *event) bool {
-	return !slices.ContainsFunc(f.rowsOf(r.name, e), func(row client.Event) bool { return !settled(row) })
+	return !slices.ContainsFunc(f.rowsOf(r.rowConsumer(), e), func(row client.Event) bool { return !settled(row) })
 }
 
 func (f *facts) isDead(r *reader, e *event) bool {
-	if r.owner == nil {
-		return slices.ContainsFunc(f.rowsOf(r.name, e), exhausted)
+	if !r.hasQueue() {
+		return slices.ContainsFunc(f.rowsOf(r.rowConsumer(), e), exhausted)
 	}
 	return slices.ContainsFunc(f.letters, func(l client.DeadLetter) bool { return l.Subscription == r.subscription && l.TraceId == e.Mark })
 }
 
 func (f *facts) describe(r *reader, e *event) string {
 	var states []string
-	for _, row := range f.rowsOf(r.consumer(), e) {
+	for _, row := range f.rowsOf(r.rowConsumer(), e) {
 		states = append(states, strings.TrimSpace(fmt.Sprint(row.Status, " ", row.ErrorCode)))
 	}
 	if len(states) == 0 {

@@ -79,8 +79,12 @@ func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 		start, _ := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
 		list = append(list, span{from: w.began, to: start.started}.longer(startup))
 	}
-	if owner := w.reader(r.consumer()); owner != r && owner != nil && (w.isBounded(e) || w.history.has("ordered") || e.consumer == "" && w.rebuilt()) {
-		list = append(list, w.holdups(f, owner, e, ready)...) // the event may not be in the stream yet
+	if r.isTap() {
+		start, _ := f.tapStart()
+		list = append(list, span{from: w.began, to: start.started}.longer(startup))
+	}
+	if owner := w.reader(r.source); owner != nil && e.consumer == "" && (w.isBounded(e) || w.rebuilt()) {
+		list = append(list, w.holdups(f, owner, e, ready)...) // the source may not have its copy yet
 	}
 	return list
 }

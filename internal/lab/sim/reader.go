@@ -4,14 +4,16 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	tapping "jetmesh/internal/engine/taps"
 )
 
 // A reader is whatever gets events: an owner, a tap, a subscriber or a webhook endpoint.
 type reader struct {
-	name  string
-	once  bool          // its effects are rows in the home database
-	owner func() string // for a tap, the consumer to which it listens
-	owes  func(*facts, *event) duty
+	name   string
+	once   bool   // its effects are rows in the home database
+	source string // for a tap or an endpoint, the consumer to which it listens
+	owes   func(*facts, *event) duty
 
 	subscription string    // its present name in the mesh
 	orderedSince time.Time // zero if it is not ordered
@@ -44,33 +46,54 @@ func (w *world) addReader(r *reader) *reader {
 	r.excused = map[string]string{}
 	r.repeats = map[string]int{}
 	r.unordered = map[string]bool{}
-	if w.settings["ordered"] != "no" && r.name != "hook" || r.name == "audit" && w.settings["tap-ordered"] == "yes" {
+	if w.followsOrdering(r) && w.settings["ordered"] != "no" || r.isTap() && w.settings["tap-ordered"] == "yes" {
 		r.orderedSince = w.began
-		r.holds = w.settings["ordered"] == "hold" && r.owner == nil
+		r.holds = w.settings["ordered"] == "hold" && w.followsOrdering(r)
 	}
 	w.readers = append(w.readers, r)
 	return r
 }
 
-// reader returns nil if the world has none with that name, or whose subscription has it.
+// reader returns nil if the world has none with that name, or whose subscription or rows have it.
 func (w *world) reader(name string) *reader {
-	if i := slices.IndexFunc(w.readers, func(r *reader) bool { return r.name == name || r.subscription == name }); i >= 0 {
+	named := func(r *reader) bool {
+		return r.name == name || r.subscription == name || r.isTap() && r.rowConsumer() == name
+	}
+	if i := slices.IndexFunc(w.readers, named); i >= 0 {
 		return w.readers[i]
 	}
 	return nil
 }
 
-// readersOf lists a consumer's owner and taps.
-func (w *world) readersOf(consumer string) []*reader {
-	return filter(w.readers, func(r *reader) bool { return r.consumer() == consumer })
+// handlerOf returns the name under which the runs of a consumer's rows are noted.
+func (w *world) handlerOf(consumer string) string {
+	if r := w.reader(consumer); r != nil {
+		return r.name
+	}
+	return consumer
 }
 
-func (r *reader) consumer() string {
-	if r.owner != nil {
-		return r.owner()
+// readersOf lists the readers that get a consumer's rows, or copies of them.
+func (w *world) readersOf(consumer string) []*reader {
+	return filter(w.readers, func(r *reader) bool { return r.consumer() == consumer || r.rowConsumer() == consumer })
+}
+
+// consumer returns the consumer for which the reader's events are written.
+func (r *reader) consumer() string { return cmp.Or(r.source, r.name) }
+
+// rowConsumer returns the consumer of the reader's rows. An endpoint has only those of its router.
+func (r *reader) rowConsumer() string {
+	switch {
+	case r.hasQueue():
+		return tapping.RouterConsumer(r.source)
+	case r.isTap():
+		return tapping.Consumer(r.name, r.source)
 	}
 	return r.name
 }
+
+func (r *reader) hasQueue() bool { return r.name == "hook" }
+func (r *reader) isTap() bool    { return r.source != "" && !r.hasQueue() }
 
 // role returns the prefix of the names of the reader's processes.
 func (r *reader) role() string {
@@ -123,11 +146,18 @@ func (w *world) excuse(consumer, mark, why string) {
 
 // duty takes the event's fate and operators' actions into account.
 func (w *world) duty(f *facts, r *reader, e *event) duty {
+	if r.excused[e.Mark] != "" {
+		return min(w.dutyUnlessExcused(f, r, e), may)
+	}
+	return w.dutyUnlessExcused(f, r, e)
+}
+
+func (w *world) dutyUnlessExcused(f *facts, r *reader, e *event) duty {
 	d := r.owes(f, e)
 	switch {
 	case e.parent != nil && len(f.effectsOf("orders", e.parent.Mark)) == 0, e.void != "":
 		return never
-	case r.excused[e.Mark] != "", len(w.twins(r, e)) > 0, r.name == "report" && w.mayBeReset(f, e), w.mayStayLost(r, e):
+	case len(w.twins(r, e)) > 0, r.name == "report" && w.mayBeReset(f, e), w.mayStayLost(r, e):
 		return min(d, may)
 	}
 	return d
@@ -136,15 +166,20 @@ func (w *world) duty(f *facts, r *reader, e *event) duty {
 // ownerOf returns the duty of a consumer's owner.
 func (w *world) ownerOf(consumer string) func(*facts, *event) duty {
 	return func(f *facts, e *event) duty {
-		switch e.consumer {
-		case consumer:
-			if w.mayPrecedeOwner(f, e) {
-				return may
-			}
-			return shall
-		case "":
-			return w.subscriberDuty(f, consumer, e)
+		if e.consumer == consumer && w.mayPrecedeOwner(f, e) {
+			return may
 		}
-		return never
+		return w.dutyOf(f, consumer, e)
 	}
+}
+
+// dutyOf says whether a consumer gets a row for an event.
+func (w *world) dutyOf(f *facts, consumer string, e *event) duty {
+	switch e.consumer {
+	case consumer:
+		return shall
+	case "":
+		return w.subscriberDuty(f, consumer, e)
+	}
+	return never
 }

@@ -92,10 +92,10 @@ func rebuild(w *world, l line) bool {
 func (w *world) announceRepeats(before *facts, answer client.TopicRebuild, err error) {
 	unknown := err != nil || !answer.Done
 	for _, r := range w.readersOf("report") {
-		if r.owner != nil {
+		if r.source != "" {
 			w.resend(before, r)
 		}
-		if r.owner != nil && (unknown || names(answer.Warnings, r.subscription)) {
+		if r.source != "" && (unknown || names(answer.Warnings, r.subscription)) {
 			r.rebuilds++
 		}
 	}

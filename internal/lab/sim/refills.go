@@ -41,9 +41,9 @@ func refill(w *world, l line) bool {
 			}
 		}
 	}
-	if err == nil && forget && r.owes != nil && r.owner == nil {
+	if err == nil && forget && r.owes != nil && !r.hasQueue() {
 		for _, row := range before {
-			if row.Consumer == r.name && row.Status == client.EventStatusDispatched && !row.Unowned {
+			if row.Consumer == r.rowConsumer() && row.Status == client.EventStatusDispatched && !row.Unowned {
 				expected := stateOf[[]refilled](w)
 				*expected = append(*expected, refilled{r, row.TraceId, began, len(handled.effectsOf(r.name, row.TraceId))})
 			}

@@ -96,7 +96,9 @@ func (w *world) mustWait(f *facts, l *loss, r *reader) bool {
 }
 
 // runs reports whether a process has the reader's handlers.
-func (s settings) runs(r *reader) bool { return r.name != "orders" || s["owner"] != "absent" }
+func (s settings) runs(r *reader) bool {
+	return (r.name != "orders" || s["owner"] != "absent") && (!r.isTap() || s["tap"] == "yes")
+}
 
 // standstills lists the spans in which a reader may wait for recover. Only an ordered one does.
 func (w *world) standstills(f *facts, r *reader) (list []span) {
@@ -125,7 +127,7 @@ func (w *world) repairsOf(consumer string) (list []span) {
 
 // waitsForRepairs lists the repairs for which an event may wait. An unordered owner keeps getting new events.
 func (w *world) waitsForRepairs(r *reader, e *event) []span {
-	return filter(w.repairsOf(r.consumer()), func(s span) bool { return !w.reader(r.consumer()).orderedSince.IsZero() || !e.written.After(s.from) })
+	return filter(w.repairsOf(r.name), func(s span) bool { return !r.orderedSince.IsZero() || !e.written.After(s.from) })
 }
 
 func (w *world) isRepairing(consumer string, since time.Time) bool {
@@ -135,7 +137,7 @@ func (w *world) isRepairing(consumer string, since time.Time) bool {
 
 // mayBeReopened reports whether a recovery may have made a row pending whose event has had its effect.
 func (w *world) mayBeReopened(row client.Event) bool {
-	return len(w.repairsOf(row.Consumer)) > 0 && len(w.observe().effectsOf(row.Consumer, row.TraceId)) > 0
+	return len(w.repairsOf(row.Consumer)) > 0 && len(w.observe().effectsOf(w.handlerOf(row.Consumer), row.TraceId)) > 0
 }
 
 // checkAlarms: until recover runs, the overview and doctor name each subscription that has lost marked work.
@@ -271,7 +273,7 @@ func (w *world) checkReport(report recovery.Report) {
 	}
 	for _, l := range open {
 		for _, s := range filter(report.Subscribers, lacksPurged) {
-			l.purged = append(l.purged, s.Consumer)
+			l.purged = append(l.purged, w.handlerOf(s.Consumer))
 		}
 		if !l.awaitsRecover() && report.Reopened() {
 			l.reopened = cmp.Or(l.reopened, time.Now())

@@ -14,8 +14,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// restores gives orders and report a database of their own, and sets it back to a backup. That database has no admin server,
-// and has a relay only for [followUpScript] and [clashes]. The other handlers keep theirs, which loses nothing.
+// restores gives orders, report and the tap a database of their own, and sets it back to a backup. That database has no admin
+// server, and has a relay only for [followUpScript] and [clashes]. The other handlers keep theirs, which loses nothing.
 var restores = feature{
 	name: "restores",
 	// These take away the rows or marks that a recovery needs, or end a loss in another way.
@@ -124,7 +124,7 @@ func (w *world) losses() []*loss { return stateOf[restoreState](w).losses }
 
 // isRestorable reports whether a reader has its effects in the database that is restored.
 func (w *world) isRestorable(reader string) bool {
-	return w.restorable != nil && (reader == "orders" || reader == "report" || reader == followUp.Consumer)
+	return w.restorable != nil && slices.Contains([]string{"orders", "report", "audit", followUp.Consumer}, w.handlerOf(reader))
 }
 
 // relayRestorable gives the restored database a relay.

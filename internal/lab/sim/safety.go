@@ -42,7 +42,7 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 		allowed *= len(f.effectsOf("orders", e.parent.Mark))
 	}
 	groups := [][]effect{all}
-	if r.owner != nil || w.editMetRun(f, r, e) { // for a tap, an edited event is another event
+	if r.source != "" || w.editMetRun(f, r, e) { // for a tap, an edited event is another event
 		groups = [][]effect{filter(all, func(e effect) bool { return e.Edited }), filter(all, func(e effect) bool { return !e.Edited })}
 	}
 	for _, effects := range filter(groups, func(effects []effect) bool { return len(effects) > 0 }) {
@@ -93,7 +93,7 @@ func checkAttempts(w *world, f *facts) {
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
 		spent := max(earlier, r.offers) + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
 		awaited := w.mayHaveAwaitedNote(f, e, r)
-		if r.last < r.attempt || r.last < r.attempt+r.settings.attempts(r.reader)-spent-1 && !awaited {
+		if r.last < r.attempt || r.last < r.attempt+r.settings.attempts()-spent-1 && !awaited {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
 		}
 		if w.checks("attempts", awaited || w.mayHaveAwaitedReset(r), i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {

@@ -1,10 +1,12 @@
 package sim
 
 import (
-	"slices"
+	"cmp"
 	"time"
 
-	"jetmesh/internal/diagnose/doctor"
+	"github.com/google/uuid"
+
+	tapping "jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
 )
 
@@ -24,31 +26,32 @@ var taps = feature{
 			w.settings["tapped"] = "report"
 		}
 		consumer := w.settings["tapped"]
-		w.addReader(&reader{name: "audit", once: true, owner: func() string { return consumer }, owes: func(f *facts, e *event) duty {
-			start, ok := f.firstStart(func(s settings) bool { return s["tap"] == "yes" })
+		w.addReader(&reader{name: "audit", once: true, source: consumer, owes: func(f *facts, e *event) duty {
+			start, ok := f.tapStart()
 			if ok && len(f.runsOf("audit", e.Mark)) > 0 {
 				w.acted("taps")
 			}
-			d := w.ownerOf(consumer)(f, e)
-			if !ok || e.committed.Before(start.started) || w.mayHaveGap(f, e) || len(w.twins(w.reader(consumer), e)) > 0 {
-				return min(d, may)
+			reach := min(w.settings.duration("retention"), time.Hour) - w.settings.duration("skew").Abs() // of its default start
+			if !ok || e.committed.Before(start.started) && time.Since(e.written) > reach {
+				return min(w.dutyOf(f, consumer, e), may)
 			}
-			return d
+			return w.dutyOf(f, consumer, e)
 		}})
 	},
 	subscriptions: func(_ *world, i *instance) (subs []mesh.Subscription) {
 		if i.settings["tap"] == "yes" {
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
-				s.MaxAttempts = maxAttempts
-				s.HoldOnFailure = false
-				s.FairBy = ""
-				s.Ordered = s.Ordered || i.settings["tap-ordered"] == "yes"
+				if i.settings["tap-ordered"] == "yes" {
+					s.Ordered = true
+					s.HoldOnFailure = false
+				}
 				subs = append(subs, mesh.Tap("audit", s))
 			}
 		}
 		return subs
 	},
-	heal: func(w *world) { addOwner(w, nil) },
+	safety: checkOriginals,
+	heal:   func(w *world) { addOwner(w, nil) },
 }
 
 func addOwner(w *world, _ line) bool {
@@ -59,34 +62,49 @@ func addOwner(w *world, _ line) bool {
 	return true
 }
 
-// mayHaveGap reports whether the tap may have missed an event. Unless NATS has lost its store, doctor must say so.
-func (w *world) mayHaveGap(f *facts, e *event) bool {
-	if !w.mayBeDropped(f, w.reader("audit"), e) {
-		return false
-	}
-	return w.wipedSince(e.written) || len(f.effectsOf("audit", e.Mark)) > 0 || w.history.has("refill+audit") ||
-		slices.ContainsFunc(f.findings(), func(found doctor.Finding) bool { return found.Check == "subscription.gap" && found.Subject == "audit" })
+func (f *facts) tapStart() (serviceStart, bool) {
+	return f.firstStart(func(s settings) bool { return s["tap"] == "yes" })
 }
 
-// mayBeDropped reports whether the stream may have dropped an event while a tap still had a reason to wait with it:
-// after its retention, for want of room, or in a wipe.
-func (w *world) mayBeDropped(f *facts, r *reader, e *event) bool {
-	drops := slices.Clone(*stateOf[wipes](w))
-	if end := w.readyAt(f, r, e, time.Now()).Add(w.streamKeeps(r)); end.Before(time.Now()) {
-		drops = append(drops, end)
-	}
-	for _, full := range filter(w.troublesOf("stream"), func(s span) bool { return s.of == "stream" && s.overlaps(e.written, time.Now()) }) {
-		drops = append(drops, slices.MaxFunc([]time.Time{full.from, e.written}, time.Time.Compare))
-	}
-	return e.void == "" && slices.ContainsFunc(drops, func(at time.Time) bool { return !at.Before(e.written) && w.mayStillWait(f, r, e, at) })
+// An identity is what a handler is told about an event.
+type identity struct {
+	consumer, id, key string
 }
 
-// streamKeeps returns for how long a stream with room keeps the events that a tap or an endpoint has not handled.
-func (w *world) streamKeeps(r *reader) time.Duration {
-	if r.name == "hook" { // its router is ordered
-		return max(w.settings.duration("stream-retention"), w.settings.duration("retention"))
+// rowOf returns the id of the row that a reader's handler runs. It is unknown for a tap's edited event.
+func (w *world) rowOf(reader string, d mesh.Delivery[payload]) string {
+	r := w.reader(reader)
+	switch {
+	case r == nil || !r.isTap():
+		return d.ID
+	case d.Data.Edited:
+		return ""
 	}
-	return w.settings.duration("stream-retention")
+	return tapping.CopyID(uuid.MustParse(d.ID), r.rowConsumer()).String()
+}
+
+// checkOriginals: a tap is told the consumer, id and key that the writer and the source's owner know.
+func checkOriginals(w *world, f *facts) {
+	tap := w.reader("audit")
+	for _, r := range filter(f.runs, func(r run) bool { return r.reader == tap.name && !r.Edited }) {
+		e := w.event(r.Mark)
+		if e == nil || !w.checks("misinformed", false, r.Mark) {
+			continue
+		}
+		want := identity{tap.source, r.told.id, r.told.key}
+		if e.consumer != "" && e.parent == nil {
+			want.id = cmp.Or(e.id, want.id)
+			want.key = cmp.Or(e.key, want.key)
+		}
+		for _, own := range f.runsOf(tap.source, r.Mark) {
+			if own.told.id == want.id {
+				want = own.told
+			}
+		}
+		if r.told != want {
+			w.fail("misinformed", tap.name, "it has got %s as %+v, not as %+v", r.Mark, r.told, want)
+		}
+	}
 }
 
 // mayPrecedeOwner reports whether an event's row may have been purged while its consumer had only taps.

@@ -79,7 +79,7 @@ func checkWaits(w *world, f *facts) {
 			w.fail("wait", "unknown", "%s is unknown at %s, before it can have been purged", e.Mark, w.clock(a.at))
 		}
 		for _, c := range a.result.Consumers {
-			runs := filter(f.runsOf(c.Consumer, e.Mark), func(r run) bool { return !r.began.After(a.at) })
+			runs := filter(f.runsOf(w.handlerOf(c.Consumer), e.Mark), func(r run) bool { return !r.began.After(a.at) })
 			succeeded := slices.ContainsFunc(runs, func(r run) bool { return r.succeeded && !r.ended.After(a.at) })
 			if w.reader(c.Consumer) != nil && c.State == outbox.Handled && !succeeded && (c.Consumer != "report" || !w.history.has("rebuild")) {
 				w.fail("wait", c.Consumer, "%s is called handled at %s, before its handler has succeeded", e.Mark, w.clock(a.at))
@@ -91,7 +91,7 @@ func checkWaits(w *world, f *facts) {
 			}
 		}
 		missed := func(r *reader) bool {
-			return r.owner == nil && w.duty(f, r, e) == shall && (a.subscriber == "" || a.subscriber == r.name) && w.subscribedAllAlong(r, e) &&
+			return r.source == "" && w.duty(f, r, e) == shall && (a.subscriber == "" || a.subscriber == r.name) && w.subscribedAllAlong(r, e) &&
 				!slices.ContainsFunc(a.result.Consumers, func(c outbox.ConsumerResult) bool { return c.Consumer == r.name })
 		}
 		if i := slices.IndexFunc(w.readers, missed); i >= 0 && a.result.State != "" && a.result.State != outbox.Waiting {

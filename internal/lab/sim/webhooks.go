@@ -68,9 +68,11 @@ func (w *world) hookRepairs(r *reader) (list []span) {
 	return list
 }
 
-// awaitsHookRepair reports whether an event was written while a wipe kept it from an endpoint's queue.
-func (w *world) awaitsHookRepair(r *reader, e *event) bool {
-	return slices.ContainsFunc(w.hookRepairs(r), func(s span) bool { return s.overlaps(e.written, e.entered()) })
+// mayLackPlaceInQueue reports whether a wipe may have taken an event from an endpoint's queue, or kept it from there.
+func (w *world) mayLackPlaceInQueue(f *facts, r *reader, e *event) bool {
+	return slices.ContainsFunc(w.hookRepairs(r), func(s span) bool {
+		return s.overlaps(e.written, e.entered()) || e.void == "" && !s.from.Before(e.written) && w.mayStillWait(f, r, e, s.from)
+	})
 }
 
 // mayBeResent reports whether a wipe may make an endpoint get an event again: Postgres knows only from when its events
@@ -100,18 +102,22 @@ func startWebhooks(w *world) {
 			return must(endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: i.meshConfig(mesh.RoleWebhook), Client: i.webhookClient()})).Run(ctx)
 		})
 	})
-	w.addReader(&reader{name: "hook", owner: func() string { return consumer }, owes: func(f *facts, e *event) duty {
-		d := w.ownerOf(consumer)(f, e)
-		outlasted := slices.ContainsFunc(state.disabled, func(s *span) bool { // an endpoint keeps its events as long as the outbox does
-			return s.overlaps(e.written, time.Now()) && cmp.Or(s.to, time.Now()).Add(aftermath).Sub(e.written) > w.settings.duration("retention")
-		})
-		lagged := w.delayed(e.written, time.Now(), "sender") || w.shaken(e.written, time.Now(), "stream")
-		purged := time.Since(e.written) > w.settings.duration("retention") && (lagged && w.mayBeDropped(f, w.reader("hook"), e) || w.awaitsHookRepair(w.reader("hook"), e))
-		if state.id == "" || e.written.Before(state.created) || outlasted || purged || len(w.twins(w.reader(consumer), e)) > 0 {
+	w.addReader(&reader{name: "hook", source: consumer, owes: func(f *facts, e *event) duty {
+		d := w.dutyOf(f, consumer, e)
+		if state.id == "" || e.written.Before(state.created) || w.hookMayMiss(f, e) || len(w.twins(w.reader(consumer), e)) > 0 {
 			return min(d, may)
 		}
 		return d
 	}})
+}
+
+// hookMayMiss reports whether an event's row may have been purged while its endpoint was disabled, or had lost its queue.
+func (w *world) hookMayMiss(f *facts, e *event) bool {
+	kept := w.settings.duration("retention")
+	outlasted := slices.ContainsFunc(stateOf[hookState](w).disabled, func(s *span) bool {
+		return s.overlaps(e.written, time.Now()) && cmp.Or(s.to, time.Now()).Add(aftermath).Sub(e.written) > kept
+	})
+	return outlasted || time.Since(e.written) > kept && w.mayLackPlaceInQueue(f, w.reader("hook"), e)
 }
 
 func createEndpoint(w *world) {
@@ -199,31 +205,14 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 		}
 		return err == nil
 	}
-	before := w.observe()
 	_, err := api.EnableWebhookEndpoint(call(), state.id, client.Action{})
 	if err == nil {
-		if r.stopped != "" && w.hookMayBeRefilled() { // a refill covers whole seconds, and comes after newer events
-			r.holdUp().endIn(aftermath)
-			w.resend(before, r)
-			for _, e := range filter(w.events, func(e *event) bool {
-				return !e.entered().Before(state.disabled[0].from.Add(-2*time.Second - w.settings.duration("skew").Abs()))
-			}) {
-				r.repeats[e.Mark]++
-			}
-		}
 		r.stopped = ""
 		for _, s := range state.disabled {
 			s.end()
 		}
 	}
 	return err == nil
-}
-
-// hookMayBeRefilled reports whether the stream may have dropped events of a disabled endpoint. It keeps an ordered one's
-// while it has room, and the outbox has their rows.
-func (w *world) hookMayBeRefilled() bool {
-	return w.streamKeeps(w.reader("hook")) < time.Hour ||
-		w.settings.duration("stream-retention") < time.Hour && (w.shaken(w.began, time.Now(), "stream") || w.wipedSince(w.began))
 }
 
 func replayHook(w *world, l line) bool {

@@ -29,6 +29,7 @@ type event struct {
 	id        string
 	written   time.Time
 	committed time.Time // zero until then
+	nth       int       // its place in the order of commits, if a line has written it; several commit at one instant
 	notBefore time.Time
 	early     time.Duration // how long before notBefore a fast database clock makes the event due
 	void      string        // why nobody may get it
@@ -118,6 +119,7 @@ func (w *world) write(l line, consumer string) bool {
 		return err
 	}, func() {
 		e.committed = time.Now()
+		e.nth = 1 + len(filter(w.events, func(e *event) bool { return e.nth > 0 }))
 		e.void = ""
 		if existed {
 			e.void = "its key was taken"

@@ -15,7 +15,6 @@ const (
 	Limit      Kind = "limit."      // the state through which its processes share its Limit
 	Recall     Kind = "recall."     // the messages that its processes hold
 	Readers    Kind = "readers."    // the shapes that its handlers read
-	Types      Kind = "types."      // the event types that a tap has handled or passed over
 	Stopped    Kind = "stopped."    // then a process: its answer to a command that stops the subscription
 	Endpoint   Kind = "endpoint."   // then a webhook endpoint: whether it is disabled, and why
 )
@@ -51,6 +50,7 @@ const (
 	HubMaxPayload   = "hub.max_payload" // for processes behind a leaf node
 	SubscriberIndex = string(Topics) + "index"
 	IdleSubscribers = string(Topics) + "idle"
+	Taps            = string(Topics) + "taps"
 	FairQueues      = string(Topics) + "fair"
 	Losses          = string(Topics) + "losses"  // of restored databases, with their repairs
 	Rewinds         = string(Topics) + "rewinds" // the periods that outboxes have lost, and doubtful changes of server

@@ -14,12 +14,11 @@ import (
 // QueuePrefix, followed by the id of a webhook endpoint, is the name of the endpoint's queue.
 const QueuePrefix = "hook_"
 
-// RouterPrefix begins the name of a tap that copies a consumer's events to the queues.
+// RouterPrefix begins the name of a subscription that copies a consumer's events to the queues.
 const RouterPrefix = "webhook-router_"
 
-// RouterLead is how long before its first endpoint a router starts, so that it covers endpoints that are created
-// concurrently.
-const RouterLead = 10 * time.Second
+// RouterTap is the name under which all routers are declared as taps.
+const RouterTap = "webhook-router"
 
 // RouterAckWait is the AckWait of a router.
 const RouterAckWait = 10 * time.Second
@@ -27,9 +26,12 @@ const RouterAckWait = 10 * time.Second
 // CatalogPrefix, followed by an event type, is the key of the type's entry in the bucket of the endpoints.
 const CatalogPrefix = "type."
 
+// IsRouter reports whether a subscription is a router.
+func IsRouter(subscription string) bool { return strings.HasPrefix(subscription, RouterPrefix) }
+
 // IsWebhooks reports whether a subscription is that of an endpoint, or a router.
 func IsWebhooks(subscription string) bool {
-	return strings.HasPrefix(subscription, QueuePrefix) || strings.HasPrefix(subscription, RouterPrefix)
+	return strings.HasPrefix(subscription, QueuePrefix) || IsRouter(subscription)
 }
 
 // Names builds the stream names and subjects of one mesh. NATS stores them, so changing one orphans the queued events.
@@ -89,7 +91,7 @@ func (n Names) AdminRights() []string {
 	return rights
 }
 
-// RouterOf returns the name of the router, the tap that copies a consumer's events to the endpoints' queues.
+// RouterOf returns the name of the router that copies a consumer's events to the endpoints' queues.
 func RouterOf(consumer string) string {
 	name := RouterPrefix + consumer
 	if len(name) > 64 {

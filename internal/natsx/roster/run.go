@@ -19,7 +19,6 @@ const (
 // A Run is a handler's work on one event in a [Process]. It expires in the same way as [Hung].
 type Run struct {
 	Subscription string    `json:"subscription"`
-	Tap          bool      `json:"tap,omitempty"`
 	EventID      string    `json:"eventId"`
 	EventType    string    `json:"eventType"`
 	Attempt      int       `json:"attempt"`

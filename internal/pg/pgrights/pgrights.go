@@ -14,13 +14,13 @@ import (
 // left out, because a user who lacks their grants must still become ready.
 var requiredGrants = map[string][]string{
 	"relay": {"select meta", "update meta", "select outbox", "update outbox", "delete outbox", "select outbox_seq_seq",
-		"select outbox_attempt", "insert outbox_attempt", "delete outbox_attempt", "select inbox", "delete inbox"},
+		"select outbox_attempt", "insert outbox_attempt", "delete outbox_attempt", "select inbox", "delete inbox", "select tap", "update tap"},
 	"saga":  {"select meta", "select outbox", "insert outbox", "select saga", "update saga", "delete saga", "select saga_step", "update saga_step"},
 	"admin": {"select meta", "select outbox", "update outbox", "select outbox_attempt", "select saga", "select saga_step"},
 	// erase is no role of serve: an admin server checks these grants before each erasure.
 	"erase": {"select outbox", "update outbox", "select outbox_attempt", "update outbox_attempt", "select scheduled", "delete scheduled",
 		"select topic_event", "update topic_event", "select topic_scheduled", "delete topic_scheduled", "select topic_subscriber", "update topic_subscriber",
-		"select flow", "update flow"},
+		"select flow", "update flow", "select tap"},
 }
 
 const missingGrantsSQL = `

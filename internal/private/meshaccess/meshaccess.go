@@ -32,7 +32,6 @@ var Private = sibling.Mesh.(interface {
 	// calls those functions. FromNow then means the time of the first call, however long a Run waits.
 	Reusable([]mesh.Subscription) (reusable []mesh.Subscription, end func())
 	// PassesOver reports whether a subscription skips the event types that it has never handled.
-	PassesOver(mesh.Subscription) bool
 	// Shapes derives what a subscription's handlers read, and what a flow or its participant writes.
 	Shapes(mesh.Subscription) ([]shape.Reader, []shape.Writer)
 

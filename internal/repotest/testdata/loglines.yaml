@@ -184,7 +184,6 @@
 - lines:
     - "NATS request failed, retrying"
     - "dead letter not stored, trying again later"
-    - "cannot record the event types that the tap passes over; their events wait"
     - "consuming stopped, starting again"
     - "cannot read the event types that other processes handle"
     - "cannot acquire the lease of an ordered subscription, retrying"
@@ -210,7 +209,6 @@
     - "dead letter not stored, trying again later"
   note: "Or the stream `MESH_DEAD` is full."
 - lines:
-    - "cannot record the event types that the tap passes over; their events wait"
     - "cannot check the subscription's limit: handlers wait until the check succeeds"
   note: "Or the bucket `mesh-floors` is full."
 - lines:
@@ -229,9 +227,6 @@
 - lines:
     - "no room for new failure records: replay or skip failed events, forget removed subscriptions, or enlarge the stream"
   note: "The stream `KV_mesh-failures` is [90 % full](docs/operating/runbook.md#a-full-stream)."
-- lines:
-    - "events were removed from the stream before the tap had handled them: resend them from the outbox with `jetmesh subs resend`"
-  note: "See [A tap missed events](docs/operating/runbook.md#a-tap-missed-events)."
 - lines:
     - "recreating the durable"
   note: "jetmesh creates the subscriber's JetStream consumer again. Check whether somebody restored NATS from a backup."
@@ -280,6 +275,14 @@
 - lines:
     - "the subscription cannot start again after a change, retrying"
   note: "The subscriber's settings in the code differ from the settings that NATS stores."
+
+# Taps
+- lines:
+    - "taps and webhook endpoints get no new events, retrying"
+  note: "Postgres or NATS is unreachable, a table is locked, or the relay's user lacks a grant that `jetmesh doctor` names. The events wait in the outbox."
+- lines:
+    - "taps changed"
+  note: "Level info. The relay has noticed a new or removed tap, or a new event type of a tap. Webhook endpoints get written events through such a tap."
 
 # Topics
 - lines:

@@ -205,6 +205,15 @@ func (e *Env) Count(status string) (n int) {
 	return n
 }
 
+// AwaitSource waits until a relay has given the outbox its source id. A test's database is a copy, and an admin server
+// that starts earlier knows the template's id for a while.
+func (e *Env) AwaitSource() {
+	e.tb.Helper()
+	Await(e.tb, "the relay to give the outbox its source id", func() (own bool) {
+		return e.Pool.QueryRow(e.Context(), `select home = mesh.home() from mesh.meta`).Scan(&own) == nil && own
+	})
+}
+
 // AwaitCount waits until exactly n rows have the given status.
 func (e *Env) AwaitCount(status string, n int) {
 	e.tb.Helper()

@@ -12,7 +12,7 @@
 //	rule            after                               skipped event   exhausted event   stored in
 //	ForDecision     a replay, skip or mark              overruled       overruled         record and row
 //	ForOwnerRefill  a refill of an owner                stays           runs again        the message only
-//	ForTapRefill    a refill of a tap                   stays           stays             the message only
+//	ForQueueRefill  a refill of a queue                 stays           stays             the message only
 //	ForReopening    a restore of a subscriber's data    stays           stays             row
 //	ForRedelivery   a loss in the outbox's database     stays           stays             row
 //

@@ -25,11 +25,11 @@ func ForOwnerRefill(row int, rec *mesh.Record) (next int, send bool) {
 	return max(row, rec.Generation) + 1, true
 }
 
-// ForTapRefill returns the generation in which a tap gets an event again, and whether the record's final result will keep
-// the handler from running. The row's generation does not count, because it belongs to the owner. A tap's refill fills
-// a gap, so it overrules a success only if the operator has asked to forget what the tap handled. That includes a success
+// ForQueueRefill returns the generation in which a webhook queue gets an event again, and whether the record's final result will keep
+// the handler from running. The row's generation does not count, because it belongs to the owner. A queue's refill fills
+// a gap, so it overrules a success only if the operator has asked to forget what the queue delivered. That includes a success
 // which is not recorded yet.
-func ForTapRefill(rec *mesh.Record, forgetNotes bool) (next int, recorded bool) {
+func ForQueueRefill(rec *mesh.Record, forgetNotes bool) (next int, recorded bool) {
 	switch {
 	case rec == nil && forgetNotes:
 		return 1, false

@@ -68,7 +68,7 @@ func TestRulesSideBySide(t *testing.T) {
 	}
 }
 
-type results struct{ decision, ownerRefill, tapRefill, reopening, redelivery int }
+type results struct{ decision, ownerRefill, queueRefill, reopening, redelivery int }
 
 type situation struct {
 	status    string // default dispatching
@@ -85,8 +85,8 @@ func (s situation) results() results {
 	if next, send := ForOwnerRefill(row, s.rec); send {
 		r.ownerRefill = next
 	}
-	if next, recorded := ForTapRefill(s.rec, s.forget); !recorded {
-		r.tapRefill = next
+	if next, recorded := ForQueueRefill(s.rec, s.forget); !recorded {
+		r.queueRefill = next
 	}
 	lost := Lost{Generation: row, Status: status, Transactional: s.transactional, Ordered: s.ordered}
 	if next, reopen := ForReopening(lost, s.rec); reopen {

@@ -287,11 +287,14 @@ func (e *env) loseRow(id string) (letter uint64) {
 	return letter
 }
 
+// awaitAcks compares sequences, because a durable counts a new message only a moment after the stream has stored it.
 func (e *env) awaitAcks() {
 	e.t.Helper()
+	stream, err := e.mesh.JetStream().Stream(e.t.Context(), e.mesh.Names.EventsStream())
+	e.must(err)
 	meshtest.Await(e.t, "a durable without unacked messages", func() bool {
 		s, err := e.mesh.Subscription(e.t.Context(), "ledger")
-		return err == nil && s.Durable.Lag() == 0
+		return err == nil && s.Durable.AckFloor >= stream.CachedInfo().State.LastSeq
 	})
 }
 
@@ -365,10 +368,8 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 	unordered.Ordered = false
 	ordered.HoldOnFailure = false
 	refused(run(unordered), "true if HoldOnFailure is set")
-	refused(run(mesh.Tap("stats", e.subscription())), "a tap has no rows")
 
-	e.must(e.mesh.Place(t.Context(), ordered, mesh.Tap("stats", ordered), mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
-	refused(set("stats"), "is a tap")
+	e.must(e.mesh.Place(t.Context(), ordered, mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
 	refused(set("mail"), "set Ordered")
 	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
 }

@@ -44,8 +44,8 @@ func QueuePage(batch *pgx.Batch, schema store.Schema, after int64, optionOff []s
 	})
 }
 
-// releaseRows makes held rows wait for a publish again. A row that was published before goes to its owner alone,
-// because taps have had it. A row of an unordered consumer becomes a replay, because the relay would not find it as a
+// releaseRows makes held rows wait for a publish again. A row that was published before is redelivered.
+// A row of an unordered consumer becomes a replay, because the relay would not find it as a
 // pending row: it looks only for those that it has passed over itself.
 const releaseRows = `
 update {{schema}}.outbox o set updated_at = now(), tracked_status = case

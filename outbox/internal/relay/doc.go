@@ -14,7 +14,7 @@
 //	limits        session_payload.go       ends the session when the largest allowed message changes
 //	permissions   session.go               ends the session when NATS denies a publish that the relay needs
 //	routes        route_watcher.go         tracks the durables, and how many events each may be sent
-//	handover      route_handover.go        gives a new owner the events that only taps have received
+//	handover      route_handover.go        gives a new owner the events that were settled while their consumer had none
 //	fairness      fair_report.go           stores the state of the tenants' queues in NATS
 //	settle        settle_loop.go           applies outcomes, marks rows as dispatching, and advances relay_low
 //	applied       settle_applied.go        tells package recurrer up to what time all outcomes are applied
@@ -24,6 +24,7 @@
 //	memory        repair_recovery.go       stores the WAL position in NATS, so that the next session notices a restore
 //	repair        repair_subscriber.go     runs package reopen for a subscriber whose database was restored
 //	topics        maintain_topics.go       runs package topiclog, which copies published events for their subscribers
+//	taps          maintain_taps.go         runs package tapcopy, which copies rows for taps and the routers of webhooks
 //	schedule      maintain_schedule.go     moves due events into the outbox, and runs package recurrer
 //	decisions     maintain_decisions.go    finishes operators' decisions that have not reached their rows
 //	dead letters  maintain_deadletters.go  removes the dead letters of settled events
@@ -40,8 +41,9 @@
 //
 // The relay reads in seq order from a cursor. Transactions do not commit in the order in which they took their seqs, so
 // a seq that is missing behind the cursor may still appear. The relay remembers these gaps and checks them at every
-// wake-up. It forgets a gap once every transaction that was open when the gap was seen has ended. A transaction that
-// stays open for hours keeps gaps in memory, but delays no other event.
+// wake-up. A row that takes a new seq at commit leaves a gap too. The relay forgets a gap once every
+// transaction that was open when the gap was seen has ended. A transaction that stays open for hours keeps gaps in
+// memory, but delays no other event.
 //
 // During a backlog the relay also reads ahead for each consumer that had no row in the latest batch. So a flood for one
 // consumer delays the others by at most one batch.

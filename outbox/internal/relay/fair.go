@@ -86,7 +86,7 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l, tenant := f.laneOf(it.event.Consumer), p.tenantOf(it)
-	l.window.hooked = p.hooked
+	l.window.routed = p.isRouter()
 	hadItsTurn := it.tracked != "" && it.tracked != store.StatusPending
 	unconcerned := tenant == "" && p.fairBy == "" // webhooks without tenants have not asked for turns
 	switch {
@@ -114,7 +114,7 @@ func (f *fairness) queueRetry(it *item) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l := f.laneOf(it.event.Consumer)
-	l.window.hooked = p.hooked
+	l.window.routed = p.isRouter()
 	tenant := p.tenantOf(it)
 	if l.turns.hasRoomForRetry(tenant, f.tuning.MaxFairEvents) {
 		l.turns.addRetry(it.seq, tenant)

@@ -148,7 +148,7 @@ func (f *fairness) updateBound(ctx context.Context, l *lane, p pacer, owner mesh
 	}
 	f.mu.Lock()
 	b := &l.bound
-	b.off = p.hooked || owner.Ordered
+	b.off = p.isRouter() || owner.Ordered
 	b.owner = owner
 	b.seenAt = time.Now()
 	due := b.reached && !b.off && !b.seenAt.Before(b.nextRead)

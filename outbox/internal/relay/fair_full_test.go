@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -28,6 +29,7 @@ type shop struct {
 	t         *testing.T
 	publishes bool
 	written   int
+	taps      int // each has a row for each event
 
 	mu      sync.Mutex
 	order   []int
@@ -120,7 +122,7 @@ func (s *shop) expectQuietTenantToPass() {
 
 func (s *shop) expectAllHandledOnce() {
 	s.t.Helper()
-	s.AwaitCount(outbox.StatusDispatched, s.written)
+	s.AwaitCount(outbox.StatusDispatched, s.written*(1+s.taps))
 	meshtest.Await(s.t, "all runs", func() bool { return len(s.handled()) >= s.written })
 	got := s.handled()
 	if distinct := len(slices.Compact(slices.Sorted(slices.Values(got)))); len(got) != s.written || distinct != s.written {
@@ -154,7 +156,8 @@ func TestQuietTenantPassesAFloodWhichKeepsItsRate(t *testing.T) {
 		"webhooks without an owner": func(s *shop) mesh.Subscription {
 			sub := s.billing()
 			sub.FairBy = ""
-			return mesh.Tap("hook_1", sub)
+			s.taps = 1
+			return asRouter(sub)
 		},
 		"many handlers wait for a limit": func(s *shop) mesh.Subscription {
 			sub := s.billing()
@@ -342,49 +345,25 @@ func TestProcessThatBindsAgainDoesNotBringFairByBack(t *testing.T) {
 	})
 }
 
-func TestTapIsBehindWhileItsFairOwnerIsAway(t *testing.T) {
+func asRouter(sub mesh.Subscription) mesh.Subscription {
+	sub = mesh.Tap(hookstream.RouterTap, sub)
+	sub.Name = hookstream.RouterOf("billing")
+	return sub
+}
+
+func TestFairOwnerSetsThePaceOfNoListener(t *testing.T) {
 	inShop(t, func(s *shop) {
 		_, stop := s.start(s.billing())
-		m, _ := s.start(mesh.Tap("audit", mesh.Handle(placed.For("billing"), func(context.Context, mesh.Delivery[int]) error { return nil })))
 		stop()
-		s.Relay(outbox.RelayConfig{})
-		s.write("busy", "", 50)
-		time.Sleep(6 * time.Minute)
-		subs, err := m.Subscriptions(s.Context())
-		s.must(err)
-		tap := &subs[slices.IndexFunc(subs, func(sub mesh.SubscriptionState) bool { return sub.Name == "audit" })]
-		if health := subhealth.Read(s.Context(), subhealth.Sources{Mesh: m}, subs).Of(tap); health.State != subhealth.Behind || health.Waiting != 46 {
-			s.t.Errorf("the health is %+v", health)
-		}
-	})
-}
-
-func TestFairOwnerDoesNotSetThePaceOfAnEndpoint(t *testing.T) {
-	inShop(t, func(s *shop) {
-		s.start(s.billing())
-		hook, _ := s.start(mesh.Tap("hook_1", mesh.Handle(placed.For("billing"), func(context.Context, mesh.Delivery[int]) error { return nil })))
-		s.Relay(outbox.RelayConfig{})
-		s.write("busy", "", 1500)
-		time.Sleep(2 * time.Second)
-		state, err := hook.Subscription(s.Context(), "hook_1")
-		if err != nil || state.Durable.Deliveries != 1500 {
-			s.t.Errorf("the endpoint's durable is %+v (%v)", state.Durable, err)
-		}
-		if got := s.warnings(); len(got) != 1 || !strings.HasPrefix(got[0], "subscription.fair: webhook endpoints") {
-			s.t.Errorf("doctor says %q", got)
-		}
-	})
-}
-
-func TestEventsDoNotWaitInTheTableForEndpointsThatStandStill(t *testing.T) {
-	inShop(t, func(s *shop) {
-		hook := s.billing()
-		hook.FairBy = ""
-		_, stop := s.start(mesh.Tap("hook_1", hook))
-		stop()
+		listener := mesh.Handle(placed.For("billing"), func(context.Context, mesh.Delivery[int]) error { return nil })
+		s.start(mesh.Tap("audit", listener))
+		s.start(asRouter(listener))
 		s.Relay(outbox.RelayConfig{})
 		s.write("busy", "", 500)
-		s.AwaitCount(outbox.StatusDispatched, s.written)
+		s.AwaitCount(outbox.StatusDispatched, 2*s.written)
+		if n := len(s.handled()); n > 0 {
+			s.t.Errorf("the absent owner has handled %d events", n)
+		}
 	})
 }
 
@@ -392,12 +371,10 @@ func TestBadFairByIsRefused(t *testing.T) {
 	inShop(t, func(s *shop) {
 		spaced := s.billing()
 		spaced.FairBy = "my tenant"
-		for _, sub := range []mesh.Subscription{spaced, mesh.Tap("audit", s.billing())} {
-			m := s.NewMesh()
-			m.Handle(sub)
-			if err, ok := errors.AsType[*mesh.FieldError](m.Run(s.Context())); !ok || err.Field != "fairBy" {
-				s.t.Errorf("subscription %s: got %v", sub.Name, err)
-			}
+		m := s.NewMesh()
+		m.Handle(spaced)
+		if err, ok := errors.AsType[*mesh.FieldError](m.Run(s.Context())); !ok || err.Field != "fairBy" {
+			s.t.Errorf("got %v", err)
 		}
 	})
 }

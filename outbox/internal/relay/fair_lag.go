@@ -49,7 +49,7 @@ func (f *fairness) updateLagRoom(ctx context.Context, l *lane, p pacer, owner me
 	}
 	lag, limit := int(owner.Lag()), f.routes.currentLagLimit()
 	f.mu.Lock()
-	spacious := p.hooked || 4*lag < limit
+	spacious := p.isRouter() || 4*lag < limit
 	if spacious {
 		l.lag = lagRoom{}
 	}

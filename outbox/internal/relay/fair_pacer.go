@@ -5,21 +5,18 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
-// A pacer says for whom a fair consumer's stream is kept short.
-//
-// All readers of a consumer share its messages, and so its pace. Usually a fair owner sets it. But a webhook endpoint
-// must wait neither for an owner nor for another endpoint. So where endpoints listen, the fastest reader sets the pace.
-// That is an endpoint which skips the flood of another tenant, or the router in front of the endpoints' queues.
+// A pacer is the owner of a consumer whose tenants take turns. The stream is kept short for it.
 type pacer struct {
-	fairBy   string   // the owner's; "" if the consumer has only taps
-	hooked   bool     // webhook endpoints listen
-	durables []string // the fastest of these sets the pace
+	durable string
+	fairBy  string // "" for a router of webhooks, whose events take turns if they have a tenant
 }
+
+func (p pacer) isRouter() bool { return p.fairBy == "" }
 
 // tenantOf ignores the case of the header's name, as an event's validation does.
 func (p pacer) tenantOf(it *item) string {
@@ -35,26 +32,12 @@ func (p pacer) tenantOf(it *item) string {
 	return ""
 }
 
-// pacersOf returns the pacer of each consumer that has a fair owner, or webhook endpoints and no owner.
 func pacersOf(list []mesh.Durable) map[string]pacer {
 	pacers := map[string]pacer{}
 	for _, d := range list {
-		if d.Kind == mesh.KindTap && hookstream.IsWebhooks(d.Subscription) {
-			for _, consumer := range d.Consumers {
-				pacers[consumer] = pacer{hooked: true}
-			}
-		}
-	}
-	for _, d := range list {
 		for _, consumer := range d.Consumers {
-			p := pacers[consumer]
-			switch {
-			case d.Kind == mesh.KindOwner && d.FairBy == "":
-				delete(pacers, consumer)
-			case d.Kind == mesh.KindOwner, p.hooked:
-				p.fairBy = cmp.Or(p.fairBy, d.FairBy)
-				p.durables = append(p.durables, d.Name)
-				pacers[consumer] = p
+			if subscribers.IsFair(d) {
+				pacers[consumer] = pacer{d.Name, d.FairBy}
 			}
 		}
 	}

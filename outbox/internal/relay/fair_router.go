@@ -1,12 +1,11 @@
 package relay
 
 import (
-	"strings"
 	"time"
-
-	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh"
 )
+
+// maxRest is how long a flood waits for a router that makes no progress.
+const maxRest = time.Second
 
 // maxRouterLoad bounds a router's window, and the messages that it has received and not yet copied to the queues.
 const maxRouterLoad = 1000
@@ -21,14 +20,8 @@ type routerLoad struct {
 	peak   int       // their highest number since
 }
 
-func isRouter(d mesh.Durable) bool { return strings.HasPrefix(d.Subscription, hookstream.RouterPrefix) }
-
 // tooHigh reports whether the flood should rest. It does not wait for a router whose messages are stuck.
-func (r *routerLoad) tooHigh(leader mesh.Durable) bool {
-	unacked := 0
-	if isRouter(leader) {
-		unacked = leader.AckPending
-	}
+func (r *routerLoad) tooHigh(unacked int) bool {
 	if r.peak <= maxRouterLoad || unacked <= max(r.peak-maxRouterLoad/10, maxRouterLoad) {
 		*r = routerLoad{fellAt: time.Now()}
 	}

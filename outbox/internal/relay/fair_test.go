@@ -105,36 +105,12 @@ func measureFullQueues(t *testing.T, ordered bool) {
 
 func TestWhoSetsThePace(t *testing.T) {
 	t.Parallel()
-	durable := func(name, kind, fairBy string) mesh.Durable {
-		return mesh.Durable{Name: name, Subscription: name, Kind: kind, FairBy: fairBy, Consumers: []string{"c"}}
+	durable := func(name, fairBy string) mesh.Durable {
+		return mesh.Durable{Name: name, Subscription: name, FairBy: fairBy, Consumers: []string{name + "'s"}}
 	}
-	fair, plain := durable("fair", mesh.KindOwner, "team"), durable("plain", mesh.KindOwner, "")
-	tap, hook, router := durable("tap", mesh.KindTap, ""), durable("hook_1", mesh.KindTap, ""), durable("webhook-router_c", mesh.KindTap, "")
-	for _, c := range []struct {
-		list []mesh.Durable
-		want pacer
-	}{
-		{[]mesh.Durable{plain, tap}, pacer{}},
-		{[]mesh.Durable{tap}, pacer{}},
-		{[]mesh.Durable{hook, plain, router}, pacer{}},
-		{[]mesh.Durable{tap, fair}, pacer{fairBy: "team", durables: []string{"fair"}}},
-		{[]mesh.Durable{tap, router}, pacer{hooked: true, durables: []string{"tap", "webhook-router_c"}}},
-		{[]mesh.Durable{fair, hook}, pacer{fairBy: "team", hooked: true, durables: []string{"fair", "hook_1"}}},
-	} {
-		if got := pacersOf(c.list)["c"]; !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%v: got %+v, want %+v", c.list, got, c.want)
-		}
-	}
-}
-
-func TestFloodRestsForAStragglerButNotForASlowEndpoint(t *testing.T) {
-	t.Parallel()
-	leader := mesh.Durable{Name: "leader", Delivered: 5000, Pending: 50}
-	for pending, want := range map[uint64]bool{100: false, 400: true, 2000: false} {
-		first, rest := new(race).judge([]mesh.Durable{{Name: "other", Delivered: 5050 - pending, Pending: pending}, leader}, 100)
-		if first.Name != leader.Name || rest != want {
-			t.Errorf("with %d pending, %s leads and rest is %t", pending, first.Name, rest)
-		}
+	got := pacersOf([]mesh.Durable{durable("fair", "team"), durable("plain", ""), durable("hook_1", ""), durable("webhook-router_c", "")})
+	if want := map[string]pacer{"fair's": {"fair", "team"}, "webhook-router_c's": {durable: "webhook-router_c"}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
@@ -143,19 +119,17 @@ func TestFloodRestsOnlyForARouterThatWorksOffItsLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var load routerLoad
 		for i, look := range []struct {
-			subscription string
-			unacked      int
-			rest         bool
+			unacked int
+			rest    bool
 		}{
-			{"webhook-router_orders", 900, false},
-			{"webhook-router_orders", 1900, true},
-			{"webhook-router_orders", 1800, true},
-			{"webhook-router_orders", 1805, true},
-			{"webhook-router_orders", 1800, false}, // only a few messages pass the stuck ones
-			{"webhook-router_orders", 1700, true},
-			{"hook_1", 5000, false}, // an endpoint's retries
+			{900, false},
+			{1900, true},
+			{1800, true},
+			{1805, true},
+			{1800, false}, // only a few messages pass the stuck ones
+			{1700, true},
 		} {
-			if rest := load.tooHigh(mesh.Durable{Subscription: look.subscription, AckPending: look.unacked}); rest != look.rest {
+			if rest := load.tooHigh(look.unacked); rest != look.rest {
 				t.Errorf("look %d: rest is %t", i, rest)
 			}
 			time.Sleep(maxRest * 2 / 3)

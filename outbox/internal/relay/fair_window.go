@@ -22,10 +22,8 @@ type window struct {
 
 	position uint64    // the pacer's last delivered message
 	movedAt  time.Time // when position last changed, or the window was empty
-	hooked   bool      // webhook endpoints listen
 	routed   bool      // a router sets the pace
-	resting  bool      // only short queues are served; see [race] and [routerLoad]
-	open     bool      // no reader of a hooked consumer moves, so the rows go to the stream in plain order
+	resting  bool      // only short queues are served; see [routerLoad]
 }
 
 const (
@@ -38,11 +36,6 @@ const (
 	quickLook = 10 * time.Millisecond // while the window runs dry
 	usualLook = 100 * time.Millisecond
 	slowLook  = time.Second // while nothing is delivered
-
-	// hookPatience is how long events wait in the table while no webhook endpoint takes any. Endpoints may be disabled
-	// for days, and a consumer without an owner should not keep its rows unsettled for them. It outlasts a deploy of the
-	// senders, and a slow request.
-	hookPatience = 30 * time.Second
 )
 
 func (w *window) fadedRecent() float64 {
@@ -52,28 +45,18 @@ func (w *window) fadedRecent() float64 {
 func (w *window) size() int {
 	size := min(minWindow+int(w.fadedRecent()), maxWindow)
 	if w.routed {
-		size = min(size, maxRouterLoad)
-	}
-	if w.hooked {
-		return max(size, minHookWindow)
+		return min(max(size, minHookWindow), maxRouterLoad)
 	}
 	return size
 }
 
-func (w *window) room() int {
-	if w.open {
-		return maxWindow
-	}
-	return w.size() - len(w.undelivered)
-}
+func (w *window) room() int { return w.size() - len(w.undelivered) }
 
 func (w *window) add(it *item) {
 	if len(w.undelivered) == 0 {
 		w.movedAt = time.Now()
 	}
-	if !w.open {
-		w.undelivered = append(w.undelivered, it)
-	}
+	w.undelivered = append(w.undelivered, it)
 }
 
 // dropUnsent frees the room of rows that were held or passed over after all. Only the reader may call it.
@@ -83,9 +66,7 @@ func (w *window) dropUnsent() {
 
 // watch looks at a consumer's pacer when asked to, and then for as long as rows wait.
 func (f *fairness) watch(ctx context.Context, l *lane) {
-	var race race
 	var router routerLoad
-	size := minWindow
 	for {
 		select {
 		case <-ctx.Done():
@@ -94,7 +75,7 @@ func (f *fairness) watch(ctx context.Context, l *lane) {
 		}
 		asked := time.Now()
 		p, _ := f.routes.pacerOf(l.consumer)
-		d, rest := race.judge(f.fetch(ctx, race.entrants(p.durables)), size)
+		d := f.fetch(ctx, p.durable)
 		f.updateLagRoom(ctx, l, p, d)
 		f.updateBound(ctx, l, p, d)
 
@@ -102,11 +83,9 @@ func (f *fairness) watch(ctx context.Context, l *lane) {
 		w := &l.window
 		before := len(w.undelivered)
 		delivered := f.removeDelivered(w, d, asked)
-		w.routed = isRouter(d)
-		w.resting = router.tooHigh(d) || rest
-		pause := w.adapt(before, delivered, d.Delivered, p.hooked)
-		size = w.size()
-		if l.turns.size > 0 || w.open {
+		w.resting = p.isRouter() && router.tooHigh(d.AckPending)
+		pause := w.adapt(before, delivered, d.Delivered)
+		if l.turns.size > 0 {
 			l.watch.Send()
 		}
 		if l.turns.size > 0 && w.room() > 0 {
@@ -117,9 +96,23 @@ func (f *fairness) watch(ctx context.Context, l *lane) {
 	}
 }
 
+// fetch returns a zero durable if NATS does not answer.
+func (f *fairness) fetch(ctx context.Context, name string) mesh.Durable {
+	if name == "" {
+		return mesh.Durable{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, slowLook)
+	defer cancel()
+	d, _, err := f.m.Durable(ctx, name)
+	if err != nil {
+		f.log.Debug().Err(err).Str("durable", name).Msg("cannot read the durable of a fair consumer")
+	}
+	return d
+}
+
 // adapt resizes the window after a look, and returns the pause before the next. before is the number of messages that
 // the window had, and position the stream sequence that the pacer has reached.
-func (w *window) adapt(before, delivered int, position uint64, hooked bool) (pause time.Duration) {
+func (w *window) adapt(before, delivered int, position uint64) (pause time.Duration) {
 	w.recent = w.fadedRecent() + float64(delivered)
 	w.lookedAt = time.Now()
 	if position > w.position {
@@ -127,7 +120,6 @@ func (w *window) adapt(before, delivered int, position uint64, hooked bool) (pau
 		w.movedAt = w.lookedAt
 	}
 	still := time.Since(w.movedAt)
-	w.open = hooked && len(w.undelivered) > 0 && still >= hookPatience
 	justFilled := delivered == 0 && still < usualLook/2
 	if 2*len(w.undelivered) < before || justFilled && before > 0 {
 		return quickLook

@@ -16,7 +16,7 @@ import (
 )
 
 // purgeDeadLetters deletes the dead letters of events that are gone or have been settled for the retention. It keeps a
-// dead letter while its subscription, which may be a tap, has an open failure record for the event.
+// dead letter while its subscription, which may be a webhook queue, has an open failure record for the event.
 func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
 	for seq := uint64(1); seq != 0; {
 		began := time.Now()

@@ -129,7 +129,7 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 			continue
 		case owner == "":
 			continue // retry once the relay knows the consumer's owner
-		case owner == d.Subscription: // a tap's decision does not affect the row
+		case owner == d.Subscription: // a webhook queue's decision does not affect the row
 			if err := s.host.ApplyDecision(ctx, rec); err != nil {
 				return err
 			}

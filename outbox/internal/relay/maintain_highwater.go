@@ -5,9 +5,6 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 )
 
 // aboveHighWater reports whether a stream holds more than 80% of its MaxBytes.
@@ -28,52 +25,12 @@ func trimTarget(info *jetstream.StreamInfo, stay uint64) uint64 {
 	return info.State.LastSeq + 1 - (keep - min(keep, stay))
 }
 
-// countUnacked counts the messages that would be published again if the whole stream were trimmed: owners' unacked
-// messages, and unacked replays to taps.
-func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint64) {
-	list, _ := t.routes.list()
-	for _, o := range list {
-		owners += o.Lag()
+// countUnacked counts the messages that would be published again if the whole stream were trimmed.
+func (t *trimmer) countUnacked() (n uint64) {
+	for _, o := range t.routes.list() {
+		n += o.Lag()
 	}
-	for _, tap := range t.routes.taps() {
-		stored := uint64(0)
-		for subject, n := range info.State.Subjects {
-			if subjectMatches(t.s.m.Names.ReplayFilter(tap.Subscription), subject) {
-				stored += n
-			}
-		}
-		replays += min(stored, tap.Lag())
-	}
-	return owners, replays
-}
-
-// forceTrim removes all messages below a sequence and has the unacked ones republished. It returns the first remaining
-// sequence. If the stream is too full to move a tap's replay to its end, forceTrim stops at that message.
-func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint64, err error) {
-	replays := map[string]uint64{}
-	until := below
-	for _, tap := range t.routes.taps() { // a replay to a tap has no outbox row to be republished from
-		replay, err := t.nextSeq(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
-		if err != nil {
-			return first, err
-		}
-		if replay < below {
-			replays[tap.Subscription] = replay
-			until = min(until, replay)
-		}
-	}
-	if err := t.trimAndRepublish(ctx, first, until); err != nil || until == below {
-		return until, err
-	}
-	for tap, replay := range replays {
-		switch err := meshaccess.Engine(t.s.m).Registry.MoveReplays(ctx, tap, replay, below); {
-		case natsconn.IsStreamFull(err):
-			return until, nil
-		case err != nil:
-			return until, err
-		}
-	}
-	return below, t.trimAndRepublish(ctx, until, below)
+	return n
 }
 
 // trimAndRepublish removes the messages from first up to, but not including, below. If some of them were unacked events

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
@@ -37,6 +38,7 @@ const nearlyFullInterval = 10 * time.Minute
 // failure bucket is nearly full, records of settled events are deleted early to make room for new failures.
 type purger struct {
 	*session
+	uncopied    func() []string // lists the consumers whose old rows a tap may still need
 	handingOver func() []string // lists the consumers whose handover to a new owner is unfinished
 
 	cursor     int64     // the seq after which the next pass resumes
@@ -50,6 +52,7 @@ type purger struct {
 // purgeLoop purges until ctx ends. Its statements are small and skip locked rows, and it pauses after each for as long
 // as the statement took.
 func (p *purger) purgeLoop(ctx context.Context) error {
+	<-p.copier.Looked() // otherwise the first pass would leave the rows of all taps' sources to the next full scan
 	for range retry.NowAndEvery(ctx, store.PurgeInterval(p.cfg.Retention, p.tuning.PurgeInterval)) {
 		err := p.purgeRows(ctx)
 		if err == nil && time.Since(p.recordsPurgedAt) >= min(p.recordInterval(), nearlyFullInterval) {
@@ -82,8 +85,8 @@ func (p *purger) recordInterval() time.Duration {
 // The statement locks and deletes rows by ctid, which saves two index searches per row. A row that is updated meanwhile
 // gets a new ctid, and so is not deleted.
 //
-// It notes the consumers that lose written events, so that a reset can still warn of them. It rounds the time up, so
-// that few statements update table meta.
+// It notes the consumers that lose written events or a tap's copies, so that a reset or a repair can still warn of them. It
+// rounds the time up, so that few statements update table meta.
 const purgeRows = `
 with looked as materialized (
 	select ctid, seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
@@ -97,12 +100,12 @@ held as materialized (
 	select o.ctid from {{schema}}.outbox o
 	where o.ctid = any(array(select l.ctid from looked l, place where l.due and l.seq <= place.seq))
 		and o.status in ('dispatched', 'skipped') and o.settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + `
-		and not (o.consumer = any($4::text[]) and ` + store.AwaitsOwner + `)
+		and not (o.consumer = any($4::text[]) and ` + store.AwaitsOwner + `) and o.consumer <> all($5::text[])
 	for update skip locked
 ),
 gone as (
 	delete from {{schema}}.outbox o where o.ctid = any(array(select ctid from held))
-	returning o.id, o.consumer, o.settled_at, o.status = 'dispatched' and ` + store.IsWritten + ` as written
+	returning o.id, o.consumer, o.settled_at, o.status = 'dispatched' and (` + store.IsWritten + ` or o.headers ? '` + taps.Header + `') as written
 ),
 noted as (
 	update {{schema}}.meta m set purged_written = m.purged_written || later.times from (
@@ -127,7 +130,7 @@ func (p *purger) purgeRows(ctx context.Context) error {
 		began := time.Now()
 		var place, looked, passed, gone int64
 		var more bool
-		err := p.queryAsyncCommit(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &passed, &gone)
+		err := p.queryAsyncCommit(ctx, purgeRows, []any{p.cursor, purgeBatch, p.cfg.Retention.Seconds(), p.handingOver(), append([]string{}, p.uncopied()...)}, &place, &more, &looked, &passed, &gone)
 		if err != nil {
 			return fmt.Errorf("purge rows: %w", err)
 		}

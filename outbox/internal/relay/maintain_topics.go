@@ -93,12 +93,6 @@ func (t *topics) Arrived(numbered int) {
 
 func (t *topics) PollPause() (time.Duration, bool) { return t.s.wake.copyPause() }
 
-func (t *topics) TapsOnly(consumer string) bool {
-	t.routes.mu.Lock()
-	defer t.routes.mu.Unlock()
-	return t.routes.tapped[consumer] && consumer != subscribers.WebhookConsumer // webhook endpoints never have an owner
-}
-
 func (t *topics) IsFair(consumer string) bool {
 	_, fair := t.routes.pacerOf(consumer)
 	return fair

@@ -14,9 +14,7 @@ import (
 
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 )
 
 const (
@@ -31,11 +29,9 @@ const (
 // further, so that one event waiting for a retry cannot block all others. The unacked events in that range are
 // republished from their rows.
 //
-// A message that an ordered owner needs must stay, or newer messages would overtake it. A replay to a tap may have to
-// stay for a while too; see forceTrim. In these cases the trimmer purges other owners' acked messages by subject,
-// oldest first. That makes the server read the whole stream and block publishes, for seconds at a few GiB.
-//
-// An ordered tap, such as a webhook endpoint, keeps its messages only while the stream has room; see orderedTaps.
+// A message that an ordered owner needs must stay, or newer messages would overtake it. The trimmer then purges other
+// owners' acked messages by subject, oldest first. That makes the server read the whole stream and block publishes, for
+// seconds at a few GiB.
 type trimmer struct {
 	s            *session
 	routes       *routes
@@ -49,7 +45,6 @@ type trimmer struct {
 // A subjectProgress says how far a durable has acked the messages that match one subject filter.
 type subjectProgress struct {
 	filter     string
-	consumer   string // "" for replay subjects, which the consumer's taps do not receive
 	ackedBelow uint64
 	ordered    bool
 	durable    string // "" if no durable has to ack these messages
@@ -58,6 +53,10 @@ type subjectProgress struct {
 // trimLoop trims every TrimInterval, and when the stream is full. Relays of several outboxes may safely trim the same
 // stream.
 func (t *trimmer) trimLoop(ctx context.Context) error {
+	select {
+	case <-t.s.copier.Looked(): // the conversion of a stored tap may need old messages
+	case <-t.full:
+	}
 	tick := time.NewTicker(t.s.tuning.TrimInterval)
 	defer tick.Stop()
 	// linkLostAt is when a round last read a message that may have been too large for a leaf node's link, which closes
@@ -122,24 +121,17 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	owners, replays := t.countUnacked(info)
-	if needed == below || !aboveHighWater(info) || replays > info.State.Msgs/2 {
+	if needed == below || !aboveHighWater(info) {
 		return t.trim(ctx, info.State.FirstSeq, needed)
 	}
-	left, err := t.forceTrim(ctx, info.State.FirstSeq, held)
-	if err != nil || left == below {
+	if err := t.trimAndRepublish(ctx, info.State.FirstSeq, held); err != nil || held == below {
 		return err
 	}
-	below = max(below, trimTarget(info, owners+replays))
+	below = max(below, trimTarget(info, t.countUnacked()))
 	for _, s := range shares {
 		until := min(s.ackedBelow, below)
-		if until <= left {
+		if until <= held {
 			continue
-		}
-		if s.consumer != "" {
-			if err := meshaccess.Engine(t.s.m).Registry.NoteTrim(ctx, until, s.consumer); err != nil {
-				return err
-			}
 		}
 		for _, filter := range purgeFilters(s.filter, info.State.Subjects) {
 			if err := t.purge(ctx, until, jetstream.WithPurgeSubject(filter)); err != nil {
@@ -175,12 +167,8 @@ func purgeFilters(filter string, stored map[string]uint64) (narrower []string) {
 // durables that have unacked messages in the range. shares is the result of progressBySubject.
 func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []subjectProgress, needed, held uint64, by []string, err error) {
 	shares = t.progressBySubject(info, below)
-	taps, err := t.orderedTaps(ctx, info, below)
-	if err != nil {
-		return nil, 0, 0, nil, err
-	}
 	needed, held = below, below
-	for _, s := range slices.Concat(shares, taps) {
+	for _, s := range shares {
 		from := max(s.ackedBelow, info.State.FirstSeq)
 		if from >= below {
 			continue
@@ -201,25 +189,17 @@ func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, b
 }
 
 // progressBySubject lists, for each subject filter of a durable, how far the durable has acked. It also lists the
-// subjects that no durable reads, whose messages count as unacked. All messages of a consumer that has only taps count
-// as acked.
+// subjects that no durable reads, whose messages count as unacked.
 func (t *trimmer) progressBySubject(info *jetstream.StreamInfo, below uint64) (all []subjectProgress) {
 	names := t.s.m.Names
-	owners, tapped := t.routes.list()
-	for _, o := range owners {
+	for _, o := range t.routes.list() {
 		if !aboveHighWater(info) && t.routes.idle(o, below) {
 			o.AckFloor = max(o.AckFloor, below-1)
 		}
-		all = append(all, subjectProgress{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
+		all = append(all, subjectProgress{names.ReplayFilter(o.Subscription), o.AckFloor + 1, o.Ordered, o.Name})
 		for _, consumer := range o.Consumers {
-			all = append(all, subjectProgress{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
+			all = append(all, subjectProgress{names.ConsumerFilter(consumer), o.AckFloor + 1, o.Ordered, o.Name})
 		}
-	}
-	for _, tap := range t.routes.taps() { // a tap keeps only its own replays from being trimmed
-		all = append(all, subjectProgress{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
-	}
-	for _, consumer := range tapped {
-		all = append(all, subjectProgress{names.ConsumerFilter(consumer), consumer, info.State.LastSeq + 1, false, ""})
 	}
 	taken := len(all)
 	for subject := range info.State.Subjects {
@@ -228,26 +208,6 @@ func (t *trimmer) progressBySubject(info *jetstream.StreamInfo, below uint64) (a
 		}
 	}
 	return all
-}
-
-// orderedTaps lists how far the ordered taps have acked, because a refill would come after their newer messages. One
-// stopped tap keeps all later messages in the stream, so none counts above the high-water mark, or for messages that
-// are older than the outbox's retention.
-func (t *trimmer) orderedTaps(ctx context.Context, info *jetstream.StreamInfo, below uint64) (all []subjectProgress, err error) {
-	taps := slices.DeleteFunc(t.routes.taps(), func(tap mesh.Durable) bool { return !tap.Ordered || t.routes.idle(tap, below) })
-	if len(taps) == 0 || aboveHighWater(info) {
-		return nil, nil
-	}
-	oldest, err := t.firstSeqSince(ctx, info, info.TimeStamp.Add(-t.s.cfg.Retention))
-	if err != nil {
-		return nil, err
-	}
-	for _, tap := range taps {
-		for _, consumer := range tap.Consumers {
-			all = append(all, subjectProgress{t.s.m.Names.ConsumerFilter(consumer), consumer, max(tap.AckFloor+1, oldest), false, tap.Name})
-		}
-	}
-	return all, nil
 }
 
 // subjectMatches reports whether a subject matches a filter that ends in ">".
@@ -300,9 +260,6 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 			return nil
 		}
 		first = min(first+t.s.tuning.TrimSlice, below)
-		if err := meshaccess.Engine(t.s.m).Registry.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
-			return err
-		}
 		began := time.Now()
 		if err := t.purge(ctx, first); err != nil {
 			return err

@@ -85,7 +85,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	if queued > 0 {
-		gauge(c.dead, float64(queued), "(queues)", mesh.KindTap)
+		gauge(c.dead, float64(queued), "(queues)", mesh.KindQueue)
 	}
 	for _, s := range streams {
 		gauge(c.streamMessages, float64(s.State.Msgs), s.Config.Name)

@@ -108,7 +108,6 @@ func (p *publisher) earlierInFlight(it *item) bool {
 // publish sends an item, waiting for room in the pipeline.
 func (p *publisher) publish(ctx context.Context, it *item) error {
 	it.ordered = p.routes.inOrder(it.event.Consumer)
-	p.flagUnowned(it)
 	store.WarnOfTenantHeader(ctx, &it.event) // for writers in SQL
 	switch {
 	case it.isReplay() && it.event.Generation > 0:

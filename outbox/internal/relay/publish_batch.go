@@ -88,9 +88,6 @@ func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
 	}
 	for i, o := range list {
 		wire.SetHeaders(buffer, &o.it.event, o.it.msgID)
-		if o.it.unowned {
-			buffer.Set(sibling.HeaderUnowned, "1")
-		}
 		if o.it.after != "" {
 			buffer.Set(sibling.HeaderAfter, o.it.after)
 		}

@@ -17,7 +17,6 @@ type inFlightRow struct {
 	settled                 bool      // an outcome settled the row, so it need not become dispatching
 	waitedItsTurn           bool      // see [publisher.lowestSeq]
 	tenant                  tenantKey // see [lagRoom]
-	unowned                 string    // the event's consumer if the message goes only to taps, which send no outcome; else ""
 }
 
 // track registers an item before its publish, because its outcome may arrive before the ack.

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// For a consumer with an ordered owner, the stream stores each aggregate's events in commit order. This requires
-// writers to serialise the aggregate, by a row lock or a version check, so that a transaction takes its seq after the
-// previous one has committed. Then seq order is commit order, and three rules preserve it.
+// For a consumer with an ordered owner, the stream stores each aggregate's events in commit order. The trigger
+// keep_commit_order makes that the order of their seqs, and three rules preserve it.
 //
 // First, only one event or atomic batch of an aggregate is in flight at a time. Later events queue in the gate until
 // the stream is known to hold it, even if an ack is lost, the stream is full, or a duplicate must be verified. An event

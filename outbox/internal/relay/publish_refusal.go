@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh"
@@ -48,7 +49,8 @@ func (r *Relay) maxReadable(ctx context.Context) int {
 
 // unpublishable returns why an event can never be published under a limit, or nil.
 func (r *Relay) unpublishable(ctx context.Context, it *item, maxPayload int) (why, err error) {
-	if why := it.event.CheckWire(maxPayload); why != nil {
+	// A tap's copy takes a little of the room that its original has reserved.
+	if why := taps.Original(&it.event).CheckWire(maxPayload); why != nil {
 		if maxPayload < int(r.m.Conn().MaxPayload()) && it.event.NeededMaxPayload() > maxPayload {
 			why = fmt.Errorf("%w; the leaf node's link to the hub sets this limit, see `jetmesh doctor`", why)
 		}

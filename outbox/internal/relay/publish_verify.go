@@ -69,13 +69,10 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	case sameEvent && other.Generation < it.event.Generation:
 		// The event was published before the operator's decision, but its row does not record that publish.
 		p.s.stats.duplicateOwn.Add(1)
-		if it.unowned {
-			return again(own)
-		}
 		it.publishedBefore = true
 		return again(p.replayID(it))
-	case sameEvent && raw.Header.Get(sibling.HeaderUnowned) != "" && !it.unowned && p.ownerOf(it) != "":
-		// An earlier relay published the event for taps and did not mark its row. The owner skips that message.
+	case sameEvent && raw.Header.Get(sibling.HeaderUnowned) != "" && p.ownerOf(it) != "":
+		// An old release sent the event without an owner, and did not mark its row. The owner skips that message.
 		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)
 		return again(own)

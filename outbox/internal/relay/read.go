@@ -233,8 +233,8 @@ func (r *reader) send(ctx context.Context, items []*item) error {
 // handToPublisher implements publish and send. It marks rows that can never be published as failed.
 func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
 	r.watcher.confirmOwners(ctx, items)
-	var mayHold []*item
-	for _, it := range items {
+	var mayHold, unowned []*item
+	for _, it := range r.tellCopier(ctx, items) {
 		if !it.publishable || it.tracked == store.TrackHeld || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
 			continue
 		}
@@ -249,6 +249,9 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 		case mayWait && !behind && r.placeNew(it):
 		case mayWait && (behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload))):
 			r.pass(it)
+		case r.routes.isUnowned(it):
+			r.highestSent = max(r.highestSent, it.seq)
+			unowned = append(unowned, it)
 		case r.holds.applies(it.event.Consumer):
 			r.highestSent = max(r.highestSent, it.seq)
 			mayHold = append(mayHold, it)
@@ -262,5 +265,8 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 	if err := r.holds.publish(ctx, mayHold); err != nil {
 		return err
 	}
-	return r.publisher.flush()
+	if err := r.publisher.flush(); err != nil {
+		return err
+	}
+	return r.settleUnowned(ctx, unowned)
 }

@@ -29,8 +29,8 @@ func (r *reader) readAhead(ctx context.Context) error {
 	var consumers []string
 	var cursors []int64
 	var ordered []bool
-	owned, tapped := r.routes.accepting()
-	for _, consumer := range append(owned, tapped...) {
+	owned, ownerless := r.routes.accepting()
+	for _, consumer := range append(owned, ownerless...) {
 		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
 		}

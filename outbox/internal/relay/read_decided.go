@@ -128,11 +128,11 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	if len(steps) == 0 {
 		return nil, nil
 	}
-	owned, tapped := r.routes.accepting()
+	owned, ownerless := r.routes.accepting()
 	batch := readcommitted.NewBatch()
 	batch.Queue(forceGenericPlan)
 	for _, c := range steps {
-		batch.Queue(r.cfg.Schema.SQL(findDueRows), c.state, c.from, scanBatch, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
+		batch.Queue(r.cfg.Schema.SQL(findDueRows), c.state, c.from, scanBatch, owned, ownerless).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
 	}
 	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, fmt.Errorf("look for rows to be sent again: %w", err)

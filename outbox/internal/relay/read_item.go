@@ -23,7 +23,6 @@ type item struct {
 	streamSeq  uint64 // stream sequence of the event's latest message
 	lostSeq    uint64 // stream sequence of the lost message that this publish replaces; 0 if none
 	ordered    bool   // the consumer's owner is ordered
-	unowned    bool   // the consumer has no owner, so the message is for taps only
 	owner      string // last known subscription that owns the consumer
 	after      string // id of the event that must succeed first (sibling.HeaderAfter); only with HoldOnFailure
 	leadsBatch bool   // the item is the first in an atomic batch of its aggregate

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -30,8 +31,8 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	clear(r.served)
 	work, written := false, 0
 	for _, it := range got.items {
-		// Do not count copies of published events: topiclog inserts them, and sends no NOTIFY.
-		if it.event.Headers[mesh.PublishedIDHeader] == "" {
+		// Do not count copies: the relay inserts them, and sends no NOTIFY.
+		if it.event.Headers[mesh.PublishedIDHeader] == "" && it.event.Headers[taps.Header] == "" {
 			written++
 		}
 		r.served[it.event.Consumer] = true

@@ -227,9 +227,8 @@ func (r *reader) republishesInOrder(it *item) bool {
 	return !r.isUnorderedRedelivery(it) && it.event.Republished && r.routes.inOrder(it.event.Consumer)
 }
 
-// isUnorderedRedelivery reports whether a row is a redelivery to an owner that is not ordered. A redelivery goes only
-// to the owner, so order does not matter even if the consumer has an ordered tap. readDecided publishes such a row when
-// it is due.
+// isUnorderedRedelivery reports whether a row is a redelivery to an owner that is not ordered. readDecided publishes
+// such a row when it is due.
 func (r *reader) isUnorderedRedelivery(it *item) bool {
 	return it.tracked == store.TrackRedeliver && r.routes.hasUnorderedOwner(it.event.Consumer)
 }

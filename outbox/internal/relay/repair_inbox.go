@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/identity"
 	"jetmesh/outbox/internal/store"
@@ -49,13 +51,13 @@ const withMissingInboxRows = `
 with missing as materialized (
 	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription
 	from unnest($1::uuid[], $2::int[], $3::bigint[]) u (id, generation, stream_seq),
-		lateral (select seq, id, consumer, event_type, idempotency_key, generation, status, next_retry_at from {{schema}}.outbox where id = u.id limit 1) o
+		lateral (select seq, id, consumer, event_type, idempotency_key, headers, generation, status, next_retry_at from {{schema}}.outbox where id = u.id limit 1) o
 	where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and {{note}} is null
 )`
 
 const (
 	inboxRowExists = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
-		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
+		($4::jsonb ->> o.consumer, ` + taps.OriginalConsumer + `, o.event_type, coalesce(` + taps.OriginalKey + `, '#' || ` + taps.OriginalID + `)))`
 	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
 	// A stored outcome may name no inbox. Its handler is assumed to use this outbox's inbox if the inbox
 	// has notes of the handler, including one for its latest dispatched event. Old notes alone prove nothing, because
@@ -99,6 +101,33 @@ func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	return nil
 }
 
+// doubtfulWithoutRows returns the events that have a doubtful success and no row. Such a success must be dropped, because
+// the row may be made again between the checks and the update. That row then meets its old message as a duplicate.
+func (r *recovery) doubtfulWithoutRows(ctx context.Context, got []outcomeMsg) (map[string]bool, error) {
+	var ids []string
+	for _, a := range got {
+		for i := range a.batch.Outcomes {
+			o := &a.batch.Outcomes[i]
+			isResult := o.Working == nil && o.Command == ""
+			if isResult && (r.notes.suspects(o, a.inbox) || r.checkpoint.isSuspect(o, a.msg)) && checkOutcome(o) == nil {
+				ids = append(ids, o.EventID)
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	missing, err := store.QueryAll(ctx, r.db.ByIndex(), pgx.RowTo[string], r.cfg.Schema.SQL(idsWithoutRows), store.UUIDs(ids))
+	if err != nil {
+		return nil, fmt.Errorf("look for the rows of doubtful successes: %w", err)
+	}
+	set := map[string]bool{}
+	for _, id := range missing {
+		set[id] = true
+	}
+	return set, nil
+}
+
 // mayBeHere reports whether an inbox may be in this database. It reports true if the handler did not name its inbox.
 func (c *inboxCheck) mayBeHere(inbox string) bool {
 	schema, home, named := strings.Cut(inbox, "@")
@@ -116,7 +145,7 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 		return nil, err
 	}
 	subscriptions := map[string]string{}
-	owners, _ := r.routes.list()
+	owners := r.routes.list()
 	for _, d := range owners {
 		for _, consumer := range d.Consumers {
 			subscriptions[consumer] = d.Subscription

@@ -121,7 +121,7 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 			repair("missingNotes", `generation = 2`, func() error { _, err := recovery.missingNotes(ctx, "mesh@", outcomes); return err })
 			repair("marking beside locked rows", `tracked_status = 'dispatching'`, func() error {
 				batch := s.lease.fenced(time.Second)
-				batch.Queue(s.cfg.Schema.SQL(markPublishedRows+skipLockedMarks), seqs, streamSeqs, make([]float64, lost), slices.Repeat([]int{2}, lost), make([]bool, lost), store.UUIDs(ids), make([]int, lost), streamSeqs)
+				batch.Queue(s.cfg.Schema.SQL(markPublishedRows+skipLockedMarks), seqs, streamSeqs, make([]float64, lost), slices.Repeat([]int{2}, lost), store.UUIDs(ids), make([]int, lost), streamSeqs)
 				return s.lease.commit(ctx, batch)
 			})
 			repair("recordRunning", `locked_by = 'p'`, func() error {

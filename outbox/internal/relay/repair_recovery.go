@@ -142,7 +142,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 // repair runs each part of the recovery unless the relay can prove it needless. outcomes is the state of the outbox's
 // outcomes durable.
 func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *jetstream.ConsumerInfo) error {
-	owners, _ := r.routes.list()
+	owners := r.routes.list()
 	delivered := map[string]uint64{}
 	for _, d := range owners {
 		for _, consumer := range d.Consumers {
@@ -216,6 +216,7 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages, only []
 		}
 		moved = due.moved
 	}
+	r.copier.Recover(ctx)
 	again, err = r.recheckRows(ctx)
 	if err != nil {
 		return again, err

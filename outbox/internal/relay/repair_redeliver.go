@@ -257,12 +257,15 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 	if len(ids) == 0 {
 		return again, nil
 	}
+	// The next message's id comes from stream_seq, so the row takes that of the latest message known. With the former
+	// one, it would repeat an id that the stream has.
+	//
 	// The case expression hides the row's state from the planner. The planner expects no unsettled row, and would
 	// otherwise compare every unsettled row with the whole list.
 	const update = `
 		update {{schema}}.outbox o set generation = u.next, attempt = case when u.next > o.generation then 0 else o.attempt end,
 			status = 'dispatching', tracked_status = 'redeliver', next_retry_at = null,
-			stream_seq = coalesce(o.stream_seq, nullif(u.stream_seq, 0)), published_at = coalesce(o.published_at, now()), updated_at = now()
+			stream_seq = coalesce(nullif(u.stream_seq, 0), o.stream_seq), published_at = coalesce(o.published_at, now()), updated_at = now()
 		from unnest($1::uuid[], $2::int[], $3::int[], $4::bigint[]) u (id, generation, next, stream_seq)
 		where o.id = u.id and case when o.generation = u.generation
 			then o.status in ('pending', 'dispatching') or o.status = 'failed' and u.next > o.generation end`
@@ -350,7 +353,7 @@ func (r *recovery) mayHaveMissedOutcome(ctx context.Context, it *item, stored ti
 	if err != nil || !remade {
 		return false, err
 	}
-	info, err := meshaccess.Engine(r.m).Registry.DurableInfo(ctx, wire.DurableName(r.m.Names, mesh.KindOwner, owner))
+	info, err := meshaccess.Engine(r.m).Registry.DurableInfo(ctx, r.m.Names.OwnerDurable(owner))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return false, nil
 	}

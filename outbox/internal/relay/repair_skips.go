@@ -20,7 +20,7 @@ where tracked_status = 'skipped' and consumer = $1 and seq > $2 and stream_seq >
 
 // restoreSkips stores the missing records of the skipped events that an owner has yet to ack.
 func (s *decisionSweeper) restoreSkips(ctx context.Context) error {
-	owners, _ := s.routes.list()
+	owners := s.routes.list()
 	for _, owner := range owners {
 		if owner.Lag() == 0 {
 			continue

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/tapcopy"
 )
 
 // The relay reads rows in seq order, so it relies on a sequence that only grows. The sequence is reset by `truncate …
@@ -53,10 +54,11 @@ func (s *strandedSearch) prepareSequence(ctx context.Context, low int64) error {
 	if found > 0 && next == 0 {
 		drawn = max(drawn, low-1)
 	}
-	if drawn > 0 {
-		s.seqGaps.add(1, drawn)
+	if drawn == 0 {
+		return nil
 	}
-	return nil
+	s.seqGaps.add(1, drawn)
+	return s.copier.Rewind(ctx) // now, because a later session finds no sign of the reset
 }
 
 // repairSequence advances the sequence past all rows and past meta.relay_low, if it is behind them. It returns an upper
@@ -133,7 +135,8 @@ held as materialized (
 ),
 tracked as (
 	update {{schema}}.outbox o set tracked_status = o.status where o.seq = any(array(select seq from held)) returning o.consumer
-)
+),
+rewound as (` + tapcopy.ForgetPlaces + ` and exists (select from tracked))
 select case when count(*) = $2::int then max(seq) + 1 else 0 end, (select count(*) from tracked), array(select distinct consumer from tracked) from looked`
 
 // findStranded searches below the watermark for unsettled rows without a tracked_status, from a seq on. It reads one
@@ -161,6 +164,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 		found += n
 		s.stats.stranded.Add(n)
 		s.routes.rereadWaiting(consumers)
+		s.copier.Rescan()
 		s.wake.signal()
 		if next == 0 {
 			return next, found, nil

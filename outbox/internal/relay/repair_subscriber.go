@@ -34,7 +34,7 @@ const (
 // repairedConsumers tells the routes which consumers are under repair.
 type repairedConsumers struct {
 	scanned map[string]bool        // their rows are not all reopened yet
-	fences  map[string]marks.Fence // their ordered owner skips the messages up to here
+	fences  map[string]marks.Fence // their ordered owner skips, or has skipped, the messages up to here
 }
 
 // stoppedLocked reports whether a consumer's events wait for its scan.
@@ -63,7 +63,7 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []reopen.Pa
 	s.keepsInbox.Store(slices.ContainsFunc(all.List, func(l *marks.Loss) bool {
 		return l.Returned && l.Missing() && slices.ContainsFunc(l.OwnSources, s.owns)
 	}))
-	repaired := repairedConsumers{scanned: map[string]bool{}, fences: map[string]marks.Fence{}}
+	repaired := repairedConsumers{scanned: map[string]bool{}, fences: latestFences(all.List, s.sourceIDs())}
 	for _, l := range all.List {
 		part := l.AskedOf(s.sourceIDs())
 		if part == nil {
@@ -72,14 +72,26 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []reopen.Pa
 		parts = append(parts, reopen.Part{Loss: l, Report: part.Reopened})
 		if part.Reopened == nil {
 			repaired.scanned[l.Consumer] = true
-		} else {
-			repaired.fences[l.Consumer] = part.Reopened.Fence
 		}
 	}
 	if t.setRepaired(repaired) {
 		s.wake.signal()
 	}
 	return parts, nil
+}
+
+// latestFences returns an outbox's fences by consumer, also those of ended repairs. A repair does not count a row whose
+// publish is not marked, so it may end before that row has met its skipped message.
+func latestFences(losses []*marks.Loss, sources []string) map[string]marks.Fence {
+	fences := map[string]marks.Fence{}
+	for _, l := range losses {
+		for _, source := range sources {
+			if part := l.Parts[source]; part != nil && part.Reopened != nil && part.Reopened.Fence.At.After(fences[l.Consumer].At) {
+				fences[l.Consumer] = part.Reopened.Fence
+			}
+		}
+	}
+	return fences
 }
 
 // setRepaired replaces the consumers under repair. It reports whether a scan has ended, so that its rows must be read.

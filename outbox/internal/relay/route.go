@@ -19,10 +19,10 @@ type routes struct {
 
 	mu               sync.Mutex
 	owners           map[string]*owner // keyed by consumer
-	tapped           map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
+	ownerless        map[string]bool   // the consumers that have taps, and that no subscription owns or has claimed
 	durables         map[string]*owner // the same owners, keyed by durable name
 	all              []mesh.Durable    // the latest listing of all durables
-	ordered          map[string]bool   // by consumer: whether its owner or a tap is ordered; kept when the owner disappears
+	ordered          map[string]bool   // by consumer: whether its owner is ordered; kept when the owner disappears
 	consumersToRead  []string          // consumers whose waiting rows the reader must read
 	missing          map[string]bool   // consumers that have waiting rows and no durable
 	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
@@ -71,11 +71,11 @@ func (t *routes) acceptsLocked(consumer string) bool {
 	if o := t.owners[consumer]; o != nil {
 		return o.credit > 0 && !t.awaitsHandoverLocked(consumer)
 	}
-	return t.tapped[consumer]
+	return t.ownerless[consumer]
 }
 
-// accepting lists the consumers whose owner accepts events now, and the consumers that have only taps.
-func (t *routes) accepting() (owned, tapped []string) {
+// accepting lists the consumers whose owner accepts events now, and those whose events are settled as unowned.
+func (t *routes) accepting() (owned, ownerless []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer := range t.owners {
@@ -83,7 +83,7 @@ func (t *routes) accepting() (owned, tapped []string) {
 			owned = append(owned, consumer)
 		}
 	}
-	return owned, slices.Collect(maps.Keys(t.tapped))
+	return owned, slices.Collect(maps.Keys(t.ownerless))
 }
 
 // admit reports whether one event may be published now, and deducts it from the owner's allowance of messages and
@@ -96,10 +96,10 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	case slices.Contains(t.consumersToRead, consumer), t.stoppedLocked(consumer):
 		return false
 	case o == nil:
-		if !t.tapped[consumer] {
+		if !t.ownerless[consumer] {
 			t.addMissing(consumer)
 		}
-		return t.tapped[consumer]
+		return t.ownerless[consumer]
 	case o.credit == 0, t.awaitsHandoverLocked(consumer):
 		return false
 	default:
@@ -129,7 +129,7 @@ func (t *routes) seedMissing(waiting []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, consumer := range waiting {
-		if t.owners[consumer] == nil && !t.tapped[consumer] {
+		if t.owners[consumer] == nil && !t.ownerless[consumer] {
 			t.addMissing(consumer)
 		}
 	}
@@ -141,7 +141,7 @@ func (t *routes) rereadOrdered() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer, ordered := range t.ordered {
-		if o := t.owners[consumer]; ordered && (o != nil && o.credit > 0 || t.tapped[consumer]) && !slices.Contains(t.consumersToRead, consumer) {
+		if o := t.owners[consumer]; ordered && (o != nil && o.credit > 0 || t.ownerless[consumer]) && !slices.Contains(t.consumersToRead, consumer) {
 			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
@@ -165,7 +165,7 @@ func (t *routes) hasUnorderedOwner(consumer string) bool {
 	return o != nil && !o.durable.Ordered
 }
 
-// inOrder reports whether a consumer's owner or one of its taps is ordered. It keeps the last known answer, because a
+// inOrder reports whether a consumer's owner is ordered. It keeps the last known answer, because a
 // listing may briefly lack the owner.
 func (t *routes) inOrder(consumer string) bool {
 	t.mu.Lock()
@@ -181,15 +181,6 @@ func (t *routes) subscription(consumer string) string {
 		return o.durable.Subscription
 	}
 	return ""
-}
-
-// withTaps lists the consumers that have a tap, with or without an owner.
-func (t *routes) withTaps() (consumers []string) {
-	for _, tap := range t.taps() {
-		consumers = append(consumers, tap.Consumers...)
-	}
-	slices.Sort(consumers)
-	return slices.Compact(consumers)
 }
 
 // takeConsumersToRead returns and clears the list of consumers whose waiting rows must be read.
@@ -230,26 +221,14 @@ func (t *routes) idle(d mesh.Durable, below uint64) bool {
 	return d.Lag() == 0 && below <= t.lastSeqAtListing+1
 }
 
-// list returns the owners' durables from the latest listing, and the consumers that have only taps.
-func (t *routes) list() (owners []mesh.Durable, tapped []string) {
+// list returns the durables of the latest listing.
+func (t *routes) list() (owners []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.durables {
 		owners = append(owners, o.durable)
 	}
-	return owners, slices.Collect(maps.Keys(t.tapped))
-}
-
-// taps returns the taps' durables from the latest listing.
-func (t *routes) taps() (taps []mesh.Durable) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, d := range t.all {
-		if d.Kind == mesh.KindTap {
-			taps = append(taps, d)
-		}
-	}
-	return taps
+	return owners
 }
 
 // withUnanswered adds to a listing the last known state of durables that did not respond, because they still exist.
@@ -265,17 +244,14 @@ func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh
 	return append(all, list...)
 }
 
-// applyListing replaces the routes with a new listing. upTo is the stream's last sequence at that listing. claimed
-// marks the tapped consumers that an owner has claimed. The result news reports whether waiting rows can now be
-// published, and lagging lists the owners that have started to lag.
-func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
+// applyListing replaces the routes with a new listing. upTo is the stream's last sequence at that listing, and ownerless
+// has the consumers with taps alone. The result news reports whether waiting rows can now be published, and lagging
+// lists the owners that have started to lag.
+func (t *routes) applyListing(list []mesh.Durable, upTo uint64, ownerless map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	owners, tapped, durables := map[string]*owner{}, map[string]bool{}, map[string]*owner{}
+	owners, durables := map[string]*owner{}, map[string]*owner{}
 	for _, d := range list {
-		if d.Kind != mesh.KindOwner {
-			continue
-		}
 		o, lagsNow := t.newOwner(d)
 		if lagsNow {
 			lagging = append(lagging, d)
@@ -287,27 +263,23 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 	}
 	for consumer, o := range owners {
 		delete(t.missing, consumer)
-		// The consumer has a new owner. Reread its rows even if taps have been receiving its events, because replays
+		// The consumer has a new owner. Reread its rows even if they have been settled as unowned, because replays
 		// wait for an owner.
 		if t.owners != nil && t.owners[consumer] == nil {
 			t.rereadLocked(consumer, 0)
 		}
-		if o.credit > 0 && (!t.acceptsLocked(consumer) || t.tapped[consumer]) {
+		if o.credit > 0 && (!t.acceptsLocked(consumer) || t.ownerless[consumer]) {
 			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
-	for _, consumer := range tappedOnly(list) {
-		if claimed[consumer] {
-			continue
-		}
-		tapped[consumer] = true
+	for consumer := range ownerless {
 		delete(t.missing, consumer)
 		if !t.acceptsLocked(consumer) {
 			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 	t.owners = owners
-	t.tapped = tapped
+	t.ownerless = ownerless
 	t.durables = durables
 	t.all = list
 	t.lastSeqAtListing = upTo
@@ -359,9 +331,6 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	if i := slices.IndexFunc(t.all, func(known mesh.Durable) bool { return known.Name == d.Name }); i >= 0 {
 		t.all[i] = d
 	}
-	if d.Kind == mesh.KindTap {
-		return true, false, false
-	}
 	before := t.durables[d.Name]
 	if before == nil || before.durable.Ordered != d.Ordered || before.durable.FairBy != d.FairBy || !before.durable.Created.Equal(d.Created) || !slices.Equal(before.durable.Consumers, d.Consumers) {
 		return false, false, false
@@ -377,11 +346,11 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	return true, opened, lags
 }
 
-// needingOwner lists up to n consumers without an owner: first those whose rows wait, then those that have only taps.
+// needingOwner lists up to n consumers without an owner: first those whose rows wait, then those whose events are unowned.
 func (t *routes) needingOwner(n int) (consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, set := range []map[string]bool{t.missing, t.tapped} {
+	for _, set := range []map[string]bool{t.missing, t.ownerless} {
 		for consumer := range set { // map order is random, so every consumer gets a turn
 			if len(consumers) == n {
 				return consumers

@@ -72,19 +72,3 @@ func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
 		t.Errorf("answered %d by another durable", n)
 	}
 }
-
-func TestOrderedTapOrdersItsConsumers(t *testing.T) {
-	routes := routes{maxLag: 10, claimTimeout: time.Minute}
-	owner := ownerOf("orders", 0, "orders")
-	tap := mesh.Durable{Name: "tap_audit", Kind: mesh.KindTap, Consumers: []string{"mail", "orders"}, Ordered: true}
-	routes.applyListing([]mesh.Durable{tap, owner}, 0, nil)
-	routes.takeConsumersToRead()
-	routes.rereadOrdered()
-	if again := routes.takeConsumersToRead(); !routes.inOrder("orders") || !routes.inOrder("mail") || len(again) != 2 {
-		t.Errorf("ordered: %v, read again: %v; want mail and orders in both", routes.ordered, again)
-	}
-	routes.applyListing([]mesh.Durable{owner}, 0, nil)
-	if routes.inOrder("orders") {
-		t.Error("orders is ordered after its tap has gone, want unordered")
-	}
-}

@@ -4,25 +4,26 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/slowlock"
+	"jetmesh/mesh"
 )
 
-// An event is unowned if its consumer had only taps when the event was published. Its message has a header that says
-// so, and its row is dispatched with the column unowned set. meta.unowned_from holds the first unowned seq of each
-// consumer. route_handover.go gives these events to a later owner.
+// A consumer may have taps and no owner, as when only webhook endpoints listen to it. Its written events would wait for
+// ever. So the relay settles them without a message, and marks them as unowned. meta.unowned_from holds the first unowned
+// seq of each consumer. route_handover.go gives these events to a later owner.
 
 // unownedConsumers is the relay's knowledge of the consumers that may have unowned events.
 type unownedConsumers struct {
-	// published counts each consumer's unowned events, so that a handover notices new ones. routes.mu guards published
-	// and rereads.
-	published map[string]int
-	rereads   map[string]int64 // by consumer: the seq from which the reader must look for pending rows again
+	// routes.mu guards these two.
+	have    map[string]bool
+	rereads map[string]int64 // by consumer: the seq from which the reader must look for pending rows again
 
-	// rows is locked by transactions that mark rows as unowned or hand them over, because both update
-	// meta.unowned_from.
+	// rows is held while rows are marked as unowned or handed over.
 	rows slowlock.Mutex
 }
 
@@ -43,148 +44,108 @@ func (s *session) loadUnowned(ctx context.Context, t *routes) error {
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("look for events without an owner: %w", err)
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	for _, consumer := range consumers {
-		t.countUnownedLocked(consumer)
+		t.noteUnowned(consumer)
 	}
 	return nil
 }
 
-const lowerUnownedFrom = `
-update {{schema}}.meta m set unowned_from = m.unowned_from || lower.seqs from (
-	select jsonb_object_agg(u.consumer, u.seq) as seqs from unnest($1::text[], $2::bigint[]) as u (consumer, seq), {{schema}}.meta k
-	where coalesce(u.seq < (k.unowned_from ->> u.consumer)::bigint, true)
-) lower where lower.seqs is not null`
+// settleUnownedRows returns the seqs that it has settled. It leaves locked rows.
+const settleUnownedRows = `
+with settled as (
+	update {{schema}}.outbox o set status = 'dispatched', tracked_status = null, unowned = true, next_retry_at = null,
+		published_at = now(), settled_at = now(), updated_at = now()
+	where o.seq = any(array(
+		select l.seq from unnest($1::bigint[], $2::int[]) u (seq, generation), lateral (
+			select l.seq from {{schema}}.outbox l where l.seq = u.seq and l.generation = u.generation
+				and (l.status = 'pending' or l.tracked_status in ('retry', 'republish')) for update skip locked) l))
+	returning o.consumer, o.seq
+),
+lowered as (
+	update {{schema}}.meta m set unowned_from = m.unowned_from || lower.seqs from (
+		select jsonb_object_agg(u.consumer, u.seq) as seqs from (select consumer, min(seq) as seq from settled group by consumer) u, {{schema}}.meta k
+		where coalesce(u.seq < (k.unowned_from ->> u.consumer)::bigint, true)
+	) lower where lower.seqs is not null
+)
+select array(select seq from settled)`
 
-// commitMarks commits a batch that records publishes in their rows. If some rows are unowned, it lowers
-// meta.unowned_from in the same transaction.
-func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inFlightRow) error {
-	var consumers []string
-	var seqs []int64
-	at := map[string]int{}
-	for _, row := range rows {
-		if row.unowned == "" {
-			continue
-		}
-		if i, known := at[row.unowned]; known {
-			seqs[i] = min(seqs[i], row.seq)
-		} else {
-			at[row.unowned] = len(seqs)
-			consumers = append(consumers, row.unowned)
-			seqs = append(seqs, row.seq)
-		}
+// settleUnowned settles rows whose consumer has no owner. It leaves the copies of published events, whose subscriber is
+// only absent.
+func (r *reader) settleUnowned(ctx context.Context, items []*item) error {
+	items = slices.DeleteFunc(items, func(it *item) bool { return it.event.Headers[mesh.PublishedIDHeader] != "" })
+	if len(items) == 0 {
+		return nil
 	}
-	if len(consumers) > 0 {
-		u := &s.publisher.routes.unowned
-		u.rows.Lock()
-		defer u.rows.Unlock()
-		batch.Queue(s.cfg.Schema.SQL(lowerUnownedFrom), consumers, seqs)
+	r.routes.unowned.rows.Lock()
+	defer r.routes.unowned.rows.Unlock()
+	var seqs, settled []int64
+	var generations []int
+	for _, it := range items {
+		r.routes.noteUnowned(it.event.Consumer)
+		seqs = append(seqs, it.seq)
+		generations = append(generations, it.event.Generation)
 	}
-	return s.lease.commit(ctx, batch)
-}
-
-// flagUnowned flags an item as unowned if it goes to taps only. It registers the item as in flight before counting it,
-// so a handover that has read the count also finds the item.
-func (p *publisher) flagUnowned(it *item) {
-	consumer := it.event.Consumer
-	if it.isReplay() || !p.routes.forTaps(consumer) {
-		return
+	// If a crash loses this transaction, the rows are pending again.
+	batch := r.lease.fenced(3 * time.Second)
+	batch.Queue(forceGenericPlan + `, set_config('synchronous_commit', 'off', true)`)
+	batch.Queue(r.cfg.Schema.SQL(settleUnownedRows), seqs, generations).QueryRow(func(row pgx.Row) error { return row.Scan(&settled) })
+	if err := r.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("settle events without an owner: %w", err)
 	}
-	it.unowned = true
-	p.mu.Lock()
-	p.track(it)
-	it.row.unowned = consumer
-	p.mu.Unlock()
-	p.routes.mu.Lock()
-	defer p.routes.mu.Unlock()
-	p.routes.countUnownedLocked(consumer)
-}
-
-// unownedInFlight returns the consumers with events that were sent to taps alone, and whose rows do not record that
-// yet.
-func (p *publisher) unownedInFlight() map[string]bool {
-	consumers := map[string]bool{}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, row := range p.byID {
-		if row.unowned != "" {
-			consumers[row.unowned] = true
+	slices.Sort(settled)
+	for _, it := range items {
+		if _, found := slices.BinarySearch(settled, it.seq); !found {
+			r.routes.reread(it.event.Consumer, it.seq)
 		}
 	}
-	return consumers
+	return nil
 }
 
-// forTaps reports whether a consumer's events are published for taps alone. That includes an event that was admitted
-// just before an ordered owner appeared: it must not overtake the unowned events.
-func (t *routes) forTaps(consumer string) bool {
+// isUnowned reports whether a row is to be settled as unowned. That includes one that was admitted just before an ordered
+// owner appeared: it must not overtake the unowned events.
+func (t *routes) isUnowned(it *item) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.tapped[consumer] || t.awaitsHandoverLocked(consumer)
+	return !it.isReplay() && (t.ownerless[it.event.Consumer] || t.awaitsHandoverLocked(it.event.Consumer))
 }
 
 // awaitsHandoverLocked reports whether a consumer's new events must wait for a handover. They must if the consumer's
 // owner is ordered and has not yet been given all unowned events.
 func (t *routes) awaitsHandoverLocked(consumer string) bool {
-	return t.unowned.published[consumer] > 0 && t.owners[consumer] != nil && t.owners[consumer].durable.Ordered
+	return t.unowned.have[consumer] && t.owners[consumer] != nil && t.owners[consumer].durable.Ordered
 }
 
-func (t *routes) countUnownedLocked(consumer string) {
-	if t.unowned.published == nil {
-		t.unowned.published = map[string]int{}
-	}
-	t.unowned.published[consumer]++
-}
-
-// A dueHandover is a consumer that has an owner, and may have unowned events.
-type dueHandover struct {
-	consumer  string
-	published int // the consumer's count of unowned events when it was listed
-}
-
-// dueHandovers lists the consumers that need a handover, by their owner's durable.
-func (t *routes) dueHandovers() map[string][]dueHandover {
-	due := map[string][]dueHandover{}
+func (t *routes) noteUnowned(consumer string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for consumer, n := range t.unowned.published {
-		if o := t.owners[consumer]; o != nil {
-			due[o.durable.Name] = append(due[o.durable.Name], dueHandover{consumer, n})
-		}
+	if t.unowned.have == nil {
+		t.unowned.have = map[string]bool{}
 	}
-	return due
+	t.unowned.have[consumer] = true
 }
 
 // handingOver lists the consumers whose new owner may still have to get earlier, unowned events.
 func (t *routes) handingOver() []string {
 	consumers := []string{}
-	for _, list := range t.dueHandovers() {
-		for _, h := range list {
-			consumers = append(consumers, h.consumer)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for consumer := range t.unowned.have {
+		if t.owners[consumer] != nil {
+			consumers = append(consumers, consumer)
 		}
 	}
 	return consumers
 }
 
-// stillDue reports whether the consumer has had no new unowned event since h was listed.
-func (t *routes) stillDue(h dueHandover) bool {
+// handedOver ends a consumer's handover.
+func (t *routes) handedOver(consumer string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.unowned.published[h.consumer] == h.published
-}
-
-// handedOver ends a consumer's handover, unless there are new unowned events.
-func (t *routes) handedOver(h dueHandover) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.unowned.published[h.consumer] != h.published {
-		return
+	if t.awaitsHandoverLocked(consumer) {
+		t.consumersToRead = append(t.consumersToRead, consumer)
 	}
-	if t.awaitsHandoverLocked(h.consumer) {
-		t.consumersToRead = append(t.consumersToRead, h.consumer)
-	}
-	t.rereadLocked(h.consumer, 0) // a row that was locked when its publish was recorded may still be pending
-	delete(t.unowned.published, h.consumer)
+	t.rereadLocked(consumer, 0)
+	delete(t.unowned.have, consumer)
 }
 
 // reread tells the reader that a consumer has pending rows from a seq on, possibly behind the cursor.

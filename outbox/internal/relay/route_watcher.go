@@ -169,11 +169,11 @@ func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) err
 		list = l.routes.withUnanswered(list, unanswered.Durables)
 	}
 	l.subscriptions.set(list, time.Now())
-	claimed, err := l.claimed(ctx, tappedOnly(list))
+	ownerless, err := l.unclaimed(ctx, tappedOnly(list, l.copier.Sources()))
 	if err != nil {
 		return err
 	}
-	news, lagging := l.routes.applyListing(list, info.State.LastSeq, claimed)
+	news, lagging := l.routes.applyListing(list, info.State.LastSeq, ownerless)
 	if news {
 		l.wake.signal()
 	}
@@ -185,8 +185,8 @@ func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) err
 	return nil
 }
 
-// claimed reports for each consumer whether a subscription has claimed it.
-func (l *routeWatcher) claimed(ctx context.Context, consumers []string) (map[string]bool, error) {
+// unclaimed returns those of the consumers that no subscription has claimed.
+func (l *routeWatcher) unclaimed(ctx context.Context, consumers []string) (map[string]bool, error) {
 	names := make([]string, len(consumers))
 	var asking errgroup.Group
 	asking.SetLimit(maxDurableRequests)
@@ -197,11 +197,13 @@ func (l *routeWatcher) claimed(ctx context.Context, consumers []string) (map[str
 		})
 	}
 	err := asking.Wait()
-	claimed := map[string]bool{}
+	unclaimed := map[string]bool{}
 	for i, consumer := range consumers {
-		claimed[consumer] = names[i] != ""
+		if names[i] == "" {
+			unclaimed[consumer] = true
+		}
 	}
-	return claimed, err
+	return unclaimed, err
 }
 
 func (l *routeWatcher) logLag(d mesh.Durable) {
@@ -209,17 +211,18 @@ func (l *routeWatcher) logLag(d mesh.Durable) {
 		Msg("a subscription lags: further events of its consumers wait in the outbox until it has caught up")
 }
 
-// tappedOnly lists the consumers that are tapped and have no owner.
-func tappedOnly(list []mesh.Durable) (consumers []string) {
+// tappedOnly lists the sources that have no durable, while one of their taps has. After a loss of NATS's data, the
+// owner may be about to return too.
+func tappedOnly(list []mesh.Durable, sources map[string]string) (consumers []string) {
 	owned := map[string]bool{}
 	for _, d := range list {
 		for _, consumer := range d.Consumers {
-			owned[consumer] = owned[consumer] || d.Kind == mesh.KindOwner
+			owned[consumer] = true
 		}
 	}
-	for consumer, is := range owned {
-		if !is {
-			consumers = append(consumers, consumer)
+	for tap, source := range sources {
+		if owned[tap] && !owned[source] && !slices.Contains(consumers, source) {
+			consumers = append(consumers, source)
 		}
 	}
 	return consumers

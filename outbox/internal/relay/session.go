@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
+	"jetmesh/outbox/internal/tapcopy"
 )
 
 // A session is one uninterrupted period as the active relay. It ends at the first failure, and the next session
@@ -35,6 +36,7 @@ type session struct {
 	formerSources []string        // source ids that the outbox had before
 	failover      *failover.Watch // decides whether the session outlives a reconnect to NATS
 	applied       *appliedOutcomes
+	copier        *tapcopy.Copier
 	scheduleHold  scheduleHold
 	keepsInbox    atomic.Bool // the database awaits a repair, whose repeats only the inbox can drop
 	stopping      func() bool // reports whether Run's context has ended
@@ -175,6 +177,10 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read table meta: %w", err)
 	}
+	taps := s.newTapCopies(front)
+	if err := s.copier.Open(ctx, max(low-1, 0)); err != nil {
+		return nil, err
+	}
 	stranded := &strandedSearch{session: s, readProgress: front, routes: routes, suspect: retry.NewSignal()}
 	if err := stranded.prepareSequence(ctx, low); err != nil {
 		return nil, err
@@ -191,6 +197,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	watcher := &routeWatcher{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
+	taps.watcher = watcher
 	if err := watcher.refresh(ctx, true); err != nil {
 		return nil, err
 	}
@@ -234,8 +241,8 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"reclaim":      reclaimer.reclaimLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
-		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
-		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,
+		"purge":        (&purger{session: s, handingOver: routes.handingOver, uncopied: s.copier.Behind}).purgeLoop,
+		"handover":     (&handover{session: s, routes: routes}).handoverLoop,
 		"repair":       (&subscriberRepair{session: s, readProgress: front, routes: routes, publisher: publisher}).repairLoop,
 		"commands":     (&commandRestorer{session: s}).commandsLoop,
 		"stranded":     stranded.strandedLoop,
@@ -246,6 +253,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"limits":       func(ctx context.Context) error { return s.payloadLoop(ctx, maxPayload) },
 		"fairness":     fair.reportLoop,
 		"topics":       topics.topicsLoop,
+		"taps":         taps.tapsLoop,
 	}}, nil
 }
 

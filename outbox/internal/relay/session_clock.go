@@ -62,12 +62,20 @@ const minClockOffset = time.Second
 // behind returns how far the database's clock is behind another clock, whose current time is now. It returns 0 if the
 // difference is unknown or less than minClockOffset.
 func (c *dbClock) behind(now time.Time) time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if by := now.Sub(c.exactDB) - time.Since(c.exactLocal); !c.exactDB.IsZero() && by.Abs() >= minClockOffset {
+	if by := c.exactlyBehind(now); by.Abs() >= minClockOffset {
 		return by
 	}
 	return 0
+}
+
+// exactlyBehind is like behind, for a difference of any size.
+func (c *dbClock) exactlyBehind(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.exactDB.IsZero() {
+		return 0
+	}
+	return now.Sub(c.exactDB) - time.Since(c.exactLocal)
 }
 
 // pendingShift returns the shift still to apply to due times, and the time since the clock jumped.

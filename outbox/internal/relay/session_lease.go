@@ -228,7 +228,7 @@ func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch { return l.fencedAf
 func (l *lease) fencedAfter(first string, lockTimeout time.Duration) *pgx.Batch {
 	since := l.position.Load()
 	b := readcommitted.NewBareBatch()
-	b.Queue(l.relay.cfg.Schema.SQL(`select `+readcommitted.Overrides+`, `+first+`{{schema}}.check_lease($1), set_config('lock_timeout', $2, true),
+	b.Queue(l.relay.cfg.Schema.SQL(`select `+readcommitted.Overrides+`, `+store.KeepSeq+`, `+first+`{{schema}}.check_lease($1), set_config('lock_timeout', $2, true),
 		case when not `+l.sql.follows+` then {{schema}}.check_lease(-1) end`),
 		l.epoch, fmt.Sprint(lockTimeout.Milliseconds()), since.Timeline, since.WAL)
 	return b

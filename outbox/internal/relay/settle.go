@@ -21,7 +21,7 @@ import (
 // first exhaustion applies whatever its attempt number: two runs of one event may number their attempts differently, and
 // no run follows. A skipped or dispatched row ignores all outcomes, with two exceptions. A dispatched row accepts a
 // failure of a later generation, which comes from outbox.Operator.Refill. An unowned row accepts any outcome, because a
-// stored one may be of the message published for taps.
+// restore may have lost its handover.
 //
 // The failure of a lost message may arrive late. It does not cancel the row's pending republish, and does not overwrite
 // stream_seq if the republish is already recorded. A postponed event has no message in the stream to wait on: its row
@@ -172,6 +172,10 @@ func isDataError(err error) bool {
 }
 
 func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update string) error {
+	unverifiable, err := s.recovery.doubtfulWithoutRows(ctx, got)
+	if err != nil {
+		return err
+	}
 	capacity := 0
 	for _, a := range got {
 		capacity += len(a.batch.Outcomes)
@@ -214,6 +218,9 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			}
 			total++
 			s.stats.outcome(o)
+			if o.Succeeded() && unverifiable[o.EventID] {
+				continue
+			}
 			if s.recovery.checkpoint.isSuspect(o, a.msg) {
 				unsure = append(unsure, o.EventID)
 				unsureGenerations = append(unsureGenerations, o.Generation)

@@ -18,12 +18,11 @@ import (
 // publish as a duplicate. The case expression is for the planner, as in settleFirstSuccesses.
 const markPublishedRows = `
 update {{schema}}.outbox o set
-	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
-	tracked_status = case when u.done or o.tracked_status is null then null when o.status in ('pending', 'dispatching') then 'dispatching' else 'failed' end,
-	settled_at = case when u.done then now() end, unowned = case when u.done then true else o.unowned end,
-	stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
-from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]), unnest($7::int[]),
-	unnest($8::bigint[])) as u (seq, stream_seq, age, generation, done, id, attempt, replaces)
+	status = case when o.status = 'pending' then 'dispatching' else o.status end,
+	tracked_status = case when o.tracked_status is null then null when o.status in ('pending', 'dispatching') then 'dispatching' else 'failed' end,
+	settled_at = null, stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
+from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::uuid[]), unnest($6::int[]),
+	unnest($7::bigint[])) as u (seq, stream_seq, age, generation, id, attempt, replaces)
 where o.seq = u.seq and case when o.id = u.id and o.generation = u.generation
 	then (o.status = 'pending' or o.tracked_status in ('retry', 'republish') or o.tracked_status = 'redeliver' and o.attempt <= u.attempt)
 		and (o.tracked_status = 'redeliver' and o.stream_seq <> u.replaces and o.stream_seq >= u.stream_seq) is not true
@@ -34,7 +33,7 @@ where o.seq = u.seq and case when o.id = u.id and o.generation = u.generation
 // from becoming a join, which may run it once for each row.
 const skipLockedMarks = ` and (o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)) is true`
 
-// mark sets published rows that are still unsettled to dispatching. Unowned rows become dispatched.
+// mark sets published rows that are still unsettled to dispatching.
 func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -43,7 +42,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	defer cancel()
 	for chunk := range slices.Chunk(rows, 1000*s.toPostgres.scale()) {
 		seqs, streamSeqs, ages := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]float64, len(chunk))
-		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))
+		generations, ids := make([]int, len(chunk)), make([]string, len(chunk))
 		attempts, replaces := make([]int, len(chunk)), make([]int64, len(chunk))
 		now := time.Now()
 		for i, row := range chunk {
@@ -51,7 +50,6 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			streamSeqs[i] = int64(row.streamSeq)
 			ages[i] = measure.Milliseconds(now.Sub(row.publishedAt))
 			generations[i] = row.generation
-			done[i] = row.unowned != ""
 			ids[i] = row.id
 			attempts[i] = row.lastAttempt
 			replaces[i] = int64(row.lostSeq)
@@ -62,8 +60,8 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			// again.
 			batch := s.lease.fenced(time.Second)
 			batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids), attempts, replaces)
-			return s.commitMarks(ctx, batch, chunk)
+			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, store.UUIDs(ids), attempts, replaces)
+			return s.lease.commit(ctx, batch)
 		}
 		err := update(markPublishedRows)
 		if isLockTimeout(err) {

@@ -35,7 +35,7 @@ func TestStalePublishDoesNotCancelTheNextOne(t *testing.T) {
 		err := pool.QueryRow(ctx, insert, c.status).Scan(&seq, &id)
 		if err == nil {
 			_, err = pool.Exec(ctx, store.Schema("mesh").SQL(markPublishedRows),
-				[]int64{seq}, []int64{c.acked}, []float64{0}, []int{0}, []bool{false}, store.UUIDs([]string{id}), []int{c.attemptWhenRead}, []int64{c.replaces})
+				[]int64{seq}, []int64{c.acked}, []float64{0}, []int{0}, store.UUIDs([]string{id}), []int{c.attemptWhenRead}, []int64{c.replaces})
 		}
 		if err == nil {
 			err = pool.QueryRow(ctx, `select tracked_status from mesh.outbox where seq = $1`, seq).Scan(&got)

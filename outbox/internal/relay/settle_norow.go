@@ -91,7 +91,7 @@ func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *w
 	e.Failures = o.RetryCount
 	e.LastAttempt = o.Attempt
 	e.Republished = true
-	subject := acked.Subject // reaches the taps too, but also an owner whose durable is being replaced
+	subject := acked.Subject // also reaches an owner whose durable is being replaced
 	if owner := s.publisher.routes.subscription(e.Consumer); owner != "" {
 		subject = s.m.Names.ReplaySubject(owner, e.Consumer, e.Type)
 	}

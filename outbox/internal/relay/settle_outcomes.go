@@ -11,6 +11,8 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
 )
 
@@ -153,5 +155,36 @@ func (r *recovery) recordStop(ctx context.Context) {
 	}
 	if err != nil {
 		r.log.Debug().Err(err).Msg("cannot record the database's WAL position")
+	}
+}
+
+// awaitStoredOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message
+// is acked.
+func (s *session) awaitStoredOutcomes(ctx context.Context) error {
+	for _, source := range s.sourceIDs() {
+		if err := AwaitOutcomes(ctx, s.m, source); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitOutcomes waits until the relay of a source has applied the outcomes that are stored now.
+func AwaitOutcomes(ctx context.Context, m *mesh.Mesh, source string) error {
+	stream, err := m.JetStream().Stream(ctx, m.Names.OutcomesStream())
+	if err != nil {
+		return fmt.Errorf("open stream %s: %w", m.Names.OutcomesStream(), err)
+	}
+	for {
+		c, err := stream.Consumer(ctx, m.Names.OutcomesDurable(source))
+		if err != nil {
+			return fmt.Errorf("look up durable %s: %w", m.Names.OutcomesDurable(source), err)
+		}
+		if info := c.CachedInfo(); info.AckFloor.Stream >= stream.CachedInfo().State.LastSeq || info.NumPending == 0 && info.NumAckPending == 0 {
+			return nil
+		}
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
 	}
 }

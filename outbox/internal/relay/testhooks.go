@@ -31,7 +31,8 @@ type Purger struct{ p *purger }
 func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger {
 	r.cfg.Retention = retention
 	r.cfg.InboxRetention = inbox
-	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r, sql: byWAL}, sourceID: source}, handingOver: new(routes).handingOver}}
+	none := new(routes).handingOver
+	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r, sql: byWAL}, sourceID: source}, handingOver: none, uncopied: none}}
 }
 
 // join borrows the current lease's epoch, so that the purger's writes pass the lease check.

@@ -98,10 +98,10 @@ create function {{schema}}.missing_safeguards() returns text[] language sql stab
         select p.problem from (values
             ('barrier', 1, ''), ('binding', 1, ''), ('failure', 1, ''), ('flow', 2, 'flow_started flow_started_kept'), ('flow_kept', 1, ''),
             ('inbox', 1, 'second_note'), ('mark', 1, ''), ('meta', 1, 'copy_meta copy_meta_truncate remember_original'),
-            ('outbox', 3, 'follow_failure follow_purge follow_truncate reopen_copy'), ('outbox_attempt', 1, ''), ('read_model', 1, ''),
+            ('outbox', 3, 'follow_failure follow_purge follow_truncate keep_commit_order reopen_copy'), ('outbox_attempt', 1, ''), ('read_model', 1, ''),
             ('recurring', 1, 'recurring_respelled recurring_retimed recurring_zoned'), ('saga', 2, ''), ('saga_step', 1, ''),
             ('scheduled', 3, 'debounce_joined debounce_released debounce_written'), ('topic', 1, ''),
-            ('topic_event', 2, 'return_all_payloads return_changed_payload return_purged_payloads'),
+            ('topic_event', 2, 'keep_commit_order return_all_payloads return_changed_payload return_purged_payloads'),
             ('topic_scheduled', 3, 'debounce_joined debounce_released debounce_written'), ('topic_subscriber', 1, '')
         ) t (name, unique_indexes, triggers),
         to_regclass('{{schema}}.' || t.name) relation,

@@ -41,7 +41,7 @@ create sequence {{schema}}.meta_copy;
 
 -- The events.
 create table {{schema}}.outbox (
-    seq             bigint generated always as identity,
+    seq             bigint generated always as identity, -- final at commit; see order.sql
     id              uuid primary key,
     consumer        text not null,
     event_type      text not null,
@@ -76,7 +76,7 @@ create table {{schema}}.outbox (
     published_at    timestamptz,
     settled_at      timestamptz,
     command_ended   boolean, -- of a compensation command: unless it has ended, it comes back when JetStream's store is lost
-    unowned         boolean, -- true: dispatched to taps alone, because its consumer had no owner; false: then handed over to one
+    unowned         boolean, -- true: settled without a message, because its consumer had taps and no owner; false: then handed over to one
     log_position    bigint, -- of a subscriber's copy: the position of its published event
     logged_at       timestamptz, -- and that event's numbered_at
     wait_kind       text, -- why the event waits for another run; see eventstate.Wait
@@ -316,7 +316,7 @@ create table {{schema}}.chart_mark (
 
 -- The log of published events. The relay numbers each row after its commit, then copies it to the outbox for each subscriber.
 create table {{schema}}.topic_event (
-    seq             bigint generated always as identity, -- orders the rows that are numbered together
+    seq             bigint generated always as identity, -- orders the rows that are numbered together; see order.sql
     id              uuid primary key,
     event_type      text not null,
     aggregate_type  text not null,
@@ -337,7 +337,7 @@ create table {{schema}}.topic_event (
 create unique index topic_event_key on {{schema}}.topic_event (idempotency_key) where idempotency_key is not null;
 create index topic_event_new on {{schema}}.topic_event (seq) where position is null;
 create index topic_event_type on {{schema}}.topic_event (event_type, position) where position is not null;
-create index topic_event_aggregate on {{schema}}.topic_event (aggregate_id);
+create index topic_event_aggregate_seq on {{schema}}.topic_event (aggregate_id, seq);
 create index topic_event_trace on {{schema}}.topic_event (trace_id);
 
 -- Published events that wait for their time. They cannot wait in table scheduled, whose rows every relay moves to the outbox.
@@ -395,10 +395,21 @@ create table {{schema}}.topic_subscriber (
     place       bigint not null default 0, -- events of this type up to this position need no more copy
     marks       jsonb, -- its rebuilds, edits and declared retentions; the same in all rows of a consumer
     known_since timestamptz, -- when a running relay learned of the subscriber; null if unknown
-    taps_only   boolean not null default false, -- it gets no copies, because it has taps but no owner
     primary key (consumer, event_type)
 ) with (fillfactor = 20);
 create index topic_subscriber_type on {{schema}}.topic_subscriber (event_type);
+
+-- The taps of the mesh, with a row for each type that they get. The relay keeps it; see package tapcopy.
+create table {{schema}}.tap (
+    consumer   text not null,
+    event_type text not null, -- or *
+    source     text not null, -- the consumer whose rows are copied
+    start_at   timestamptz not null,
+    place      bigint not null default 0, -- the source's rows up to this seq need no more copy
+    rewound    bigint not null default 0, -- the highest place that was set back
+    inherited  jsonb, -- the periods before start_at that a tap of an old release had yet to get
+    primary key (consumer, event_type)
+) with (fillfactor = 20);
 
 -- Flows: sagas whose steps are messages. See package saga/flow.
 create table {{schema}}.flow (

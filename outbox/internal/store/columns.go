@@ -9,6 +9,9 @@ import (
 	"jetmesh/mesh"
 )
 
+// KeepSeq is an SQL expression. The rows that its transaction inserts afterwards take no new seq at commit.
+const KeepSeq = `set_config('jetmesh.keep_seq', 'on', true)`
+
 const WrittenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
 // DueTime is the time of a scheduled event that is due. The default is not stored earlier, because not_before can change.

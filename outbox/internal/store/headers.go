@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/tenant"
@@ -15,7 +16,10 @@ import (
 )
 
 // ownHeaders are the headers that the mesh adds to a delivered event. They would be wrong on any other.
-var ownHeaders = []string{subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, recurring.NameHeader, recurring.MissedHeader, cloudevent.ZoneHeader}
+var ownHeaders = []string{
+	subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, recurring.NameHeader, recurring.MissedHeader, cloudevent.ZoneHeader,
+	taps.Header, taps.HeaderRecorded,
+}
 
 // WithoutOwnHeaders lets a handler pass on the headers that it got. It does not change its argument.
 func WithoutOwnHeaders(headers map[string]string) map[string]string {

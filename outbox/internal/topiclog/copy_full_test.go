@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 func TestAbsentSubscriberHoldsBoundedCopiesAndDelaysNoOther(t *testing.T) {
@@ -106,7 +107,7 @@ func TestFollowersOfARetryingCopyLeaveRoomForOthers(t *testing.T) {
 	await(e, 5100, copiesOf, "c")
 }
 
-func TestSubscriberWithOnlyTapsGetsNoCopies(t *testing.T) {
+func TestCopiesWaitForASubscriberThatHasOnlyTaps(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
 	e.Handle(mesh.Tap("stats", mesh.Handle(mesh.RawRoute("c", "a"), succeed)))
@@ -116,9 +117,10 @@ func TestSubscriberWithOnlyTapsGetsNoCopies(t *testing.T) {
 	e.AwaitStatus(e.Write(written)[0].Row.ID, "dispatched")
 	e.subscribe("c", oldest, "a")
 	e.publish("a", 1, 3)
-	e.awaitReport("a lag", func(r subscribers.Report) bool {
-		return r.Consumers["c"].Stopped != "" && r.Consumers["c"].Lag["a"] == 3
-	})
+	e.AwaitCount(outbox.StatusDispatched, 1+3) // the written event, and the tap's copies of the published ones
+	if n := e.Count(outbox.StatusPending); n != 3 {
+		t.Errorf("%d copies wait for the subscriber, want 3", n)
+	}
 	e.handle("c", "a").expect(t, span(1, 3))
 }
 

@@ -79,7 +79,7 @@ func TestFloorLosesNoEventAndKeepsTheOrder(t *testing.T) {
 	e.relay()
 	order := `select string_agg(idempotency_key, ' ' order by position) from mesh.topic_event where event_type = $1`
 
-	late := e.beginWith(`begin; select mesh.publish('late', 'order', 'O-1', '1', idempotency_key => 'late-1')`)
+	late := e.beginWith(`begin; select mesh.publish('late', 'order', 'O-2', '1', idempotency_key => 'late-1')`)
 	e.raiseFloor("a", 1)
 	e.publishIn(late, "late", 2, 2)
 	e.exec(late, `select pg_notify('mesh_outbox', $1)`, store.PublishedNotice)

@@ -35,9 +35,6 @@ type Session interface {
 	// PollPause is the time between two searches for published events while writers do not notify. If the relay
 	// gathers, the next search is likely to find some.
 	PollPause() (pause time.Duration, gathers bool)
-	// TapsOnly reports whether a consumer has taps and no owner. The log makes no copies for such a consumer, because
-	// the relay would settle them although no owner has handled them.
-	TapsOnly(consumer string) bool
 	// IsFair reports whether the relay serves a consumer's tenants in turn. It can do so only with events that are copied.
 	IsFair(consumer string) bool
 	// ClockOffset is how far the mesh's clock is ahead of the database's. The log stores its times by the mesh's clock,

@@ -44,7 +44,7 @@ func (l *Log) lags(s *subscriber) bool {
 
 // mayCopy reports whether the subscriber can take a whole batch now.
 func (l *Log) mayCopy(s *subscriber) bool {
-	return l.fitsBatch(s) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
+	return l.fitsBatch(s) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying()
 }
 
 // toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.

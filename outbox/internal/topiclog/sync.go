@@ -29,7 +29,6 @@ type registrations struct {
 	revisions map[string]uint64 // by consumer: revision of its registration at the latest sync
 	listed    []string          // source ids of the outboxes that the index lists
 	corrupt   []string          // the consumers whose registrations cannot be read; each sync tries them again
-	tapsOnly  []string          // the consumers whose rows have taps_only set; nil if unknown
 	synced    atomic.Bool       // a sync has succeeded
 	fullAt    time.Time         // when all registrations were last read
 	stale     atomic.Bool       // the next sync must read all registrations
@@ -63,9 +62,6 @@ func (l *Log) sync(ctx context.Context) error {
 		l.topicsInUse.Store(true)
 	}
 	if err := l.ensureLoaded(ctx); err != nil {
-		return err
-	}
-	if err := l.holdTapsOnly(ctx); err != nil {
 		return err
 	}
 	lost := revision < r.index || !slices.Contains(index.Outboxes, l.Source)
@@ -116,7 +112,6 @@ func (l *Log) sync(ctx context.Context) error {
 		}
 	}
 	if len(changes)+len(marked) > 0 {
-		r.tapsOnly = nil // new rows do not have taps_only set, so the next sync must set it
 		if err := l.load(ctx, changes, marked); err != nil {
 			return err
 		}
@@ -152,38 +147,6 @@ func (l *Log) registered() map[string]subscribers.Subscriber {
 		all[consumer] = s.Subscriber
 	}
 	return all
-}
-
-// holdTapsOnly stops the live loop from copying for subscribers that have taps but no owner. It also updates the column
-// taps_only, so that a caller who waits for a published event can see why it has no copy.
-func (l *Log) holdTapsOnly(ctx context.Context) error {
-	consumers := []string{}
-	l.mu.Lock()
-	for consumer, s := range l.all {
-		if len(s.places) > 0 && l.session.TapsOnly(consumer) {
-			consumers = append(consumers, consumer)
-			if l.backlog[consumer] == nil {
-				l.loaded.Store(false) // force a load, which moves the subscriber to the backlog loop between two steps
-			}
-		}
-	}
-	unused := len(l.all) == 0
-	l.mu.Unlock()
-	r := &l.registrations
-	slices.Sort(consumers)
-	if unused || r.tapsOnly != nil && slices.Equal(consumers, r.tapsOnly) {
-		return nil
-	}
-	l.steps.Lock()
-	defer l.steps.Unlock()
-	batch := l.begin(time.Second)
-	batch.Queue(l.Schema.SQL(`update {{schema}}.topic_subscriber set taps_only = not taps_only where taps_only <> (consumer = any($1))`), consumers)
-	err := l.commit(ctx, batch)
-	r.tapsOnly = consumers
-	if err != nil {
-		r.tapsOnly = nil
-	}
-	return err
 }
 
 // A change is a new value for a row of table topic_subscriber.

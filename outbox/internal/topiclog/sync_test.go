@@ -190,9 +190,8 @@ func TestPurgeKeepsWhatRetentionOrASubscriberNeeds(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		e := newEnv(t)
-		e.Handle(mesh.Tap("stats", mesh.Handle(mesh.RawRoute("behind", "held"), succeed))) // stops its copying
+		e.exec(e.Pool, `alter table mesh.outbox add constraint stop check (consumer <> 'behind')`) // stops its copying
 		e.relay()
-		e.AwaitStatus(e.Write(meshtest.Event("behind"))[0].Row.ID, "dispatched")
 		e.subscribe("behind", oldest, "held", "left")
 		e.unsubscribe("behind", "left")
 		e.publish("default", 1, 1500)
@@ -218,9 +217,10 @@ func TestPurgeKeepsWhatRetentionOrASubscriberNeeds(t *testing.T) {
 		if got := r.Types["forever"]; got.Retention != 0 || !got.PurgedUntil.IsZero() {
 			t.Errorf("the type that is kept for ever is reported as %+v, want no retention and no purge", got)
 		}
+		e.exec(e.Pool, `alter table mesh.outbox drop constraint stop`)
 		e.handle("behind", "held")
 		await(e, "default=1 forever=2 long=2", kept)
-		await(e, 3, copiesOf, "behind")
+		await(e, 2, copiesOf, "behind")
 	})
 }
 

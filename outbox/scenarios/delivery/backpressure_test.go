@@ -299,7 +299,7 @@ func TestBacklogStarvesNobody(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("late"))[0].Row.ID, outbox.StatusDispatched)
 	waiting := env.Write(fixture.Events("back", 10)...)
 	slow := fixture.Begin(t, env.Pool)
-	lateRow, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("late"))
+	lateRow, err := outbox.New(nil).Write(t.Context(), slow, fixture.Apart("late"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -379,7 +379,7 @@ func TestLateBulkTransactionIsReadInPortions(t *testing.T) {
 	if _, err := late.Exec(t.Context(), fixture.BulkRows, "orders", 1_000_000, 80); err != nil {
 		t.Fatal(err)
 	}
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatching)
+	env.AwaitStatus(env.Write(fixture.Apart("orders"))[0].Row.ID, outbox.StatusDispatching)
 	growth := watchHeap()
 	if err := late.Commit(t.Context()); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Postgres knows that next to no row is pending and that most statements concern few rows; what it guesses wrong makes it read
@@ -49,7 +50,7 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	late, err := outbox.New(nil).Write(t.Context(), held, meshtest.Event("orders"))
+	late, err := outbox.New(nil).Write(t.Context(), held, fixture.Apart("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}

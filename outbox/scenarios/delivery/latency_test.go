@@ -115,7 +115,7 @@ func TestTakeoverSkipsSettledRowsAndMissesNone(t *testing.T) {
 	fixture.Own(t, env, "orders")
 	settled()
 	tx := fixture.Begin(t, env.Pool)
-	if _, err := outbox.New(nil).Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
+	if _, err := outbox.New(nil).Write(t.Context(), tx, fixture.Apart("orders")); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

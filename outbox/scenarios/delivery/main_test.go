@@ -5,6 +5,7 @@
 package delivery
 
 import (
+	"fmt"
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -23,4 +24,12 @@ var (
 func scan[T any](t *testing.T, env *meshtest.Env, sql string, args ...any) T {
 	t.Helper()
 	return fixture.Scan[T](t, env, sql, args...)
+}
+
+// awaitRows waits until exactly n rows of a consumer have a status.
+func awaitRows(t *testing.T, env *meshtest.Env, consumer, status string, n int) {
+	t.Helper()
+	meshtest.Await(t, fmt.Sprintf("%d events of %s to be %s", n, consumer, status), func() bool {
+		return scan[int](t, env, `select count(*) from mesh.outbox where consumer = $1 and status = $2`, consumer, status) == n
+	})
 }

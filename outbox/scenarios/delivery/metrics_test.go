@@ -176,13 +176,13 @@ func TestRelayTellsOfDeadLetters(t *testing.T) {
 	var h fixture.Sink
 	env.Handle(h.On("orders"), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), never)), mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), never))
 	meshtest.Await(t, "the subscriptions", func() bool {
-		_, there := promtest.Gather(t, r.Collector())[`jetmesh_durable_idle_seconds{kind="tap",schema="mesh",subscription="audit"}`]
+		_, there := promtest.Gather(t, r.Collector())[`jetmesh_durable_idle_seconds{kind="owner",schema="mesh",subscription="audit"}`]
 		return there
 	})
 	env.Write(append(fixture.Events("orders", 3), fixture.Events("mails", 2)...)...)
-	env.AwaitCount(outbox.StatusFailed, 2)
+	env.AwaitCount(outbox.StatusFailed, 3+2)
 	meshtest.Await(t, "the dead letters", func() bool { // a collector looks at them now and then, a new one at once
-		return promtest.Gather(t, r.Collector())[`jetmesh_durable_dead_letters{kind="tap",schema="mesh",subscription="audit"}`] == 3
+		return promtest.Gather(t, r.Collector())[`jetmesh_durable_dead_letters{kind="owner",schema="mesh",subscription="audit"}`] == 3
 	})
 	promtest.Await(t, r.Collector(), map[string]float64{durable("dead_letters", "orders"): 0, durable("dead_letters", "mails"): 2})
 }
@@ -209,10 +209,11 @@ func TestScrapeOfManySubscriptionsAsksForNone(t *testing.T) {
 	env := meshtest.New(t)
 	m := env.NewMesh()
 	const many = 1000
-	for i := range many { // by hand, in memory: PlaceTap takes a tenth of a second for each
+	for i := range many { // by hand, in memory: Place takes a tenth of a second for each
+		name := fmt.Sprint("subscriber-", i)
 		_, err := m.JetStream().CreateConsumer(t.Context(), m.Names.EventsStream(), jetstream.ConsumerConfig{
-			Durable: m.Names.TapDurable(fmt.Sprintf("tap-%d", i)), FilterSubject: m.Names.ConsumerFilter("orders"),
-			AckPolicy: jetstream.AckExplicitPolicy, MemoryStorage: true, Metadata: map[string]string{"mesh.kind": mesh.KindTap, "mesh.consumers": "orders"},
+			Durable: m.Names.OwnerDurable(name), FilterSubject: m.Names.ConsumerFilter(name),
+			AckPolicy: jetstream.AckExplicitPolicy, MemoryStorage: true, Metadata: map[string]string{"mesh.kind": mesh.KindOwner, "mesh.consumers": name},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -92,7 +92,7 @@ func (w *serialWriter) writeAll(t *testing.T, n int64) {
 }
 
 // stored are the numbers of each aggregate as they stand in the stream, each event's first message.
-func stored(t *testing.T, m *mesh.Mesh) map[string][]int64 {
+func stored(t *testing.T, m *mesh.Mesh, consumer string) map[string][]int64 {
 	t.Helper()
 	stream, err := fixture.PatientJetStream(t, m.Conn()).Stream(t.Context(), m.Names.EventsStream())
 	if err != nil {
@@ -113,7 +113,7 @@ func stored(t *testing.T, m *mesh.Mesh) map[string][]int64 {
 		if err := json.Unmarshal(ev.Payload, &n); err != nil {
 			t.Fatal(err)
 		}
-		if !seen[ev.ID] {
+		if !seen[ev.ID] && ev.Consumer == consumer {
 			got[ev.AggregateID] = append(got[ev.AggregateID], n)
 		}
 		seen[ev.ID] = true
@@ -123,7 +123,7 @@ func stored(t *testing.T, m *mesh.Mesh) map[string][]int64 {
 
 func (w *serialWriter) check(t *testing.T, m *mesh.Mesh) {
 	t.Helper()
-	got := stored(t, m)
+	got := stored(t, m, "orders")
 	for a := range w.aggregates {
 		list := got[fmt.Sprint("o-", a)]
 		if int64(len(list)) != w.next[a].Load() {
@@ -171,7 +171,7 @@ func TestRowsOfAnAggregateReachTheStreamInTheOrderOfTheirCommits(t *testing.T) {
 func TestLateRowGoesBeforeTheNextOfItsAggregate(t *testing.T) {
 	t.Parallel()
 	var s fixture.Sink
-	testLateRows(t, &s, inOrder(&s))
+	testLateRows(t, &s, "orders", inOrder(&s))
 }
 
 func TestOrderedTapGetsCommitOrderWithoutAnOrderedOwner(t *testing.T) {
@@ -179,16 +179,16 @@ func TestOrderedTapGetsCommitOrderWithoutAnOrderedOwner(t *testing.T) {
 	t.Run("no owner", func(t *testing.T) {
 		t.Parallel()
 		var s fixture.Sink
-		testLateRows(t, &s, mesh.Tap("audit", inOrder(&s)))
+		testLateRows(t, &s, "audit-on-orders", mesh.Tap("audit", inOrder(&s)))
 	})
 	t.Run("unordered owner", func(t *testing.T) {
 		t.Parallel()
 		var s, owner fixture.Sink
-		testLateRows(t, &s, mesh.Tap("audit", inOrder(&s)), owner.On("orders"))
+		testLateRows(t, &s, "audit-on-orders", mesh.Tap("audit", inOrder(&s)), owner.On("orders"))
 	})
 }
 
-func testLateRows(t *testing.T, s *fixture.Sink, subs ...mesh.Subscription) {
+func testLateRows(t *testing.T, s *fixture.Sink, consumer string, subs ...mesh.Subscription) {
 	env := meshtest.New(t)
 	m, _ := env.Handle(subs...)
 	env.Relay(outbox.RelayConfig{})
@@ -215,8 +215,8 @@ func testLateRows(t *testing.T, s *fixture.Sink, subs ...mesh.Subscription) {
 		}
 		env.Write(numbered(aggregate, 1))
 	}
-	env.AwaitCount(outbox.StatusDispatched, 3*rounds)
-	got := stored(t, m)
+	awaitRows(t, env, consumer, outbox.StatusDispatched, 3*rounds)
+	got := stored(t, m, consumer)
 	for round := range rounds {
 		if list := got[fmt.Sprint("o-", round)]; !slices.Equal(list, []int64{0, 1}) {
 			t.Errorf("round %d: the stream holds %v, want 0, 1", round, list)
@@ -294,7 +294,7 @@ func TestParkedAndDoubledRowsOfAnAggregate(t *testing.T) {
 	env.Relay(outbox.RelayConfig{MaxInFlight: 1})
 	env.AwaitCount(outbox.StatusDispatched, 4)
 	env.AwaitCount(outbox.StatusFailed, 1)
-	if got := stored(t, m)["O-1"]; !slices.Equal(got, []int64{0, 1, 2, 4}) {
+	if got := stored(t, m, "orders")["O-1"]; !slices.Equal(got, []int64{0, 1, 2, 4}) {
 		t.Errorf("the stream holds %v, want 0, 1, 2, 4", got)
 	}
 }

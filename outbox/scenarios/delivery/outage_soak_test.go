@@ -54,7 +54,7 @@ func TestSoakTransactionHeldOpenElsewhereFor30Seconds(t *testing.T) {
 		t.Fatal(err)
 	}
 	slow := fixture.Begin(t, env.Pool)
-	held, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders"))
+	held, err := outbox.New(nil).Write(t.Context(), slow, fixture.Apart("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}

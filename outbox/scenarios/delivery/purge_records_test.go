@@ -44,14 +44,14 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 	}
 	fixture.AwaitAcked(t, env, "orders", 4)
 	source := scan[string](t, env, `select source_id::text from mesh.meta`)
-	// A tap has given one up that its owner has settled, and an event of another outbox died.
+	// An endpoint's queue has given one up that its owner has settled, and an event of another outbox died.
 	js := fixture.RelayJetStream(t, env.NC)
 	bury := func(e mesh.Event, subscription string) {
 		msg := e.Message("mesh.dead."+subscription+".orders.order.created", uuid.NewString())
 		msg.Header["mesh-subscription"] = []string{subscription}
 		msg.Header["mesh-died-at"] = []string{time.Now().UTC().Format(time.RFC3339Nano)}
 		data, err := json.Marshal(mesh.Record{EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: "orders", EventType: "order.created",
-			Status: map[bool]string{true: mesh.RecordFailed, false: mesh.RecordDispatched}[subscription == "tap"], Exhausted: true, UpdatedAt: time.Now()})
+			Status: map[bool]string{true: mesh.RecordFailed, false: mesh.RecordDispatched}[subscription == "hook_1"], Exhausted: true, UpdatedAt: time.Now()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,9 +62,9 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	tapped := row.Event
-	tapped.Source = source
-	bury(tapped, "tap")
+	queued := row.Event
+	queued.Source = source
+	bury(queued, "hook_1")
 	foreign := meshtest.Event("orders")
 	foreign.ID = uuid.NewString()
 	foreign.Source = uuid.NewString()
@@ -102,8 +102,8 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 		t.Errorf("rows %v", left(t, env))
 	}
 	purge(time.Millisecond)
-	check("old", map[string]string{"orders." + ids["failed"]: mesh.RecordFailed, "tap." + ids["replayed"]: mesh.RecordFailed, "orders." + foreign.ID: mesh.RecordDispatched},
-		map[string]bool{"orders." + ids["failed"]: true, "tap." + ids["replayed"]: true, "orders." + foreign.ID: true})
+	check("old", map[string]string{"orders." + ids["failed"]: mesh.RecordFailed, "hook_1." + ids["replayed"]: mesh.RecordFailed, "orders." + foreign.ID: mesh.RecordDispatched},
+		map[string]bool{"orders." + ids["failed"]: true, "hook_1." + ids["replayed"]: true, "orders." + foreign.ID: true})
 	if got := env.Count(outbox.StatusFailed); got != 1 || left(t, env)["orders"] != 1 {
 		t.Errorf("rows %v", left(t, env))
 	}

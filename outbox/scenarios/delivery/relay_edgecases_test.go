@@ -37,7 +37,7 @@ func TestLateRowIsNotPassedByARunningSweep(t *testing.T) {
 		first := env.Write(meshtest.Event("orders"))[0].Row.ID
 		slow = fixture.Begin(t, env.Pool)
 		var err error
-		if late, err = outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders")); err != nil {
+		if late, err = outbox.New(nil).Write(t.Context(), slow, fixture.Apart("orders")); err != nil {
 			t.Fatal(err)
 		}
 		env.Write(meshtest.Event("orders"))

@@ -54,7 +54,7 @@ func TestSlowCommitterWithALowerNumberIsNotOvertakenForEver(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(s.On("orders"))
 	slow := fixture.Begin(t, env.Pool)
-	first, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders"))
+	first, err := outbox.New(nil).Write(t.Context(), slow, fixture.Apart("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestVeryLateCommitterIsFoundBehindTheSweep(t *testing.T) {
 			var s fixture.Sink
 			_, stop := env.Relay(outbox.RelayConfig{})
 			slow := fixture.Begin(t, env.Pool)
-			first, err := outbox.New(nil).Write(t.Context(), slow, meshtest.Event("orders"))
+			first, err := outbox.New(nil).Write(t.Context(), slow, fixture.Apart("orders"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -73,7 +73,6 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 		return err == nil && len(list) == 5
 	})
 	stopLate()
-	stopArchive()
 
 	bad, shaky := meshtest.Event("orders"), meshtest.Event("orders")
 	bad.AggregateID = "bad"
@@ -82,12 +81,9 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	admin.Write(append(fixture.Events("orders", 20), shaky)...)
 	admin.Write(fixture.Events("bills", 5)...)
 	admin.Write(fixture.Events("parcels", 5)...)
-	admin.AwaitCount(outbox.StatusDispatched, 31)
+	admin.AwaitCount(outbox.StatusDispatched, 31+22) // with the tap's copies
 	admin.AwaitStatus(dead, outbox.StatusFailed)
-	meshtest.Await(t, "the tap's gap", func() bool { // trimmed and counted by the relay
-		gaps, err := operator.Gaps(t.Context(), "archive")
-		return err == nil && len(gaps) > 0
-	})
+	meshtest.Await(t, "the relay to trim the stream", func() bool { return fixture.EventsInfo(t, admin.NC).State.FirstSeq > 1 })
 
 	// What the stream has lost is published again.
 	admin.Write(fixture.Events("late", 5)...)
@@ -100,8 +96,9 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 		t.Fatal(err)
 	}
 	_, stopLate = handlers.Handle(late)
-	admin.AwaitCount(outbox.StatusDispatched, 36)
+	admin.AwaitCount(outbox.StatusDispatched, 36+22)
 	stopLate()
+	stopArchive()
 
 	// An operator's work.
 	letters, _, err := operator.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
@@ -125,6 +122,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 		t.Fatal(err)
 	}
 	admin.AwaitStatus(skipped, outbox.StatusSkipped)
+	awaitRows(t, admin, "archive-on-orders", outbox.StatusDispatching, 1)
 	if _, err := op.Refill(t.Context(), "archive", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -137,6 +135,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	if err := operator.RemoveSubscription(t.Context(), "archive", mesh.RemoveOptions{Force: true, Forget: true}); err != nil {
 		t.Fatal(err)
 	}
+	awaitRows(t, admin, "archive-on-orders", outbox.StatusSkipped, 1)
 	if _, err := handled.Blocked(t.Context(), "parcels"); err != nil {
 		t.Error(err)
 	}
@@ -235,9 +234,9 @@ func TestEventThatMayNotBePublishedWaitsForThePermission(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartRoles(t)
 	admin := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
-	tapless := roles.As(admin, mesh.RoleHandler)
+	handlers := roles.As(admin, mesh.RoleHandler)
 	var s fixture.Sink
-	tapless.Handle(s.On("orders"))
+	handlers.Handle(s.On("orders"))
 	log := &lines{}
 	// The admin user may all that this relay does, but publish events.
 	m, err := mesh.New(roles.Connect(mesh.RoleAdmin), mesh.Config{Logger: log.logger()})

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/nats-io/nats.go"
-
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -55,32 +53,26 @@ func TestRowsWaitForAnOwnerThatLags(t *testing.T) {
 	}
 }
 
-// tap leaves a tap's durable on a consumer.
-func tap(t *testing.T, js nats.JetStreamContext, name, consumer string) {
+// placeTap declares a tap, and leaves no handler running.
+func placeTap(t *testing.T, env *meshtest.Env, name, consumer string) {
 	t.Helper()
-	_, err := js.AddConsumer("MESH_EVENTS", &nats.ConsumerConfig{
-		Durable: "tap_" + name, AckPolicy: nats.AckExplicitPolicy, FilterSubject: "mesh.events." + consumer + ".>",
-		Metadata: map[string]string{"mesh.kind": "tap", "mesh.consumers": consumer},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	requireNoError(t, env.NewMesh().Place(t.Context(), mesh.Tap(name, fixture.PlainHandler(consumer))))
 }
 
-// Nobody's outcome settles what is only tapped: it is done once it is published.
-func TestEventsOfAConsumerWithTapsOnlyAreDispatchedOncePublished(t *testing.T) {
+func TestEventsOfAConsumerWithTapsOnlyAreSettledWithoutAMessage(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	js := fixture.RelayJetStream(t, env.NC)
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(meshtest.Event("audit"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusPending)
-	tap(t, js, "archive", "audit")
+	placeTap(t, env, "archive", "audit")
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
-	if row.PublishedAt == nil || row.SettledAt == nil || row.StreamSeq != 1 {
-		t.Errorf("row %+v; want it published as message 1 and settled", row)
+	if !row.Unowned || row.SettledAt == nil || row.StreamSeq != 0 {
+		t.Errorf("row %+v; want it settled as unowned", row)
 	}
-	if n := fixture.StreamCount(t, js, "mesh.events.audit.>"); n != 1 {
+	awaitRows(t, env, "archive-on-audit", outbox.StatusDispatching, 1)
+	if n := fixture.StreamCount(t, js, "mesh.events.audit.>"); n != 0 {
 		t.Errorf("%d messages", n)
 	}
 }
@@ -94,11 +86,12 @@ func TestTappedEventsWaitForTheOwnerThatHasClaimedThem(t *testing.T) {
 	if err := js.DeleteConsumer("MESH_EVENTS", "own_orders"); err != nil {
 		t.Fatal(err)
 	}
-	tap(t, js, "archive", "orders")
-	tap(t, js, "other", "audit")
+	placeTap(t, env, "archive", "orders")
+	placeTap(t, env, "other", "audit")
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(env.Write(meshtest.Event("audit"))[0].Row.ID, outbox.StatusDispatched)
+	awaitRows(t, env, "archive-on-orders", outbox.StatusDispatching, 1) // the tap does not wait
 	env.AwaitStatus(id, outbox.StatusPending)
 	var s fixture.Sink
 	env.Handle(s.On("orders"))

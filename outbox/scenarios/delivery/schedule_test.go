@@ -154,6 +154,7 @@ func TestScheduledEventsWaitForARelayWithoutTheGrant(t *testing.T) {
 		grant select, insert, update, delete on all tables in schema mesh to ROLE; revoke insert on mesh.outbox from ROLE`)
 	t.Cleanup(func() { run(`drop owned by ROLE; drop role ROLE`) })
 	fixture.Migrate(t, owner)
+	run(`revoke insert on mesh.outbox from ROLE`) // the migration has granted it for taps
 
 	w := e.Write(eventAt("due", time.Now().Add(-time.Hour)), eventAt("works", time.Time{}), eventAt("fails", time.Time{}))
 	e.Handle(mesh.Handle(mesh.RawRoute("reminders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {

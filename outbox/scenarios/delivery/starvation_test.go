@@ -80,13 +80,12 @@ func TestReplaysOfAnAbsentOwnerDoNotStarveOthers(t *testing.T) {
 func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	js := fixture.RelayJetStream(t, env.NC)
 	relay, _ := env.Relay(outbox.RelayConfig{BatchSize: 50, Grace: fixture.LongGrace})
 	m, stop := env.Handle(refuse("orders"))
 	failed := env.Write(fixture.Events("orders", 8)...)
 	env.AwaitCount(outbox.StatusFailed, len(failed))
 	stop()
-	tap(t, js, "archive", "orders")
+	placeTap(t, env, "archive", "orders")
 	if err := m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -204,28 +203,23 @@ func TestDuplicateOfAnEventFailedByHandIsNotPublishedAgainAndAgain(t *testing.T)
 	}
 }
 
-// What was replayed to a tap is trimmed like what was replayed to an owner.
-func TestReplaysToATapAreTrimmed(t *testing.T) {
+func TestHandledReplaysAreTrimmed(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
 		js := fixture.RelayJetStream(t, env.NC)
-		var s, listener fixture.Sink
-		env.Handle(s.On("orders"), mesh.Tap("archive", listener.On("orders")))
+		var s fixture.Sink
+		env.Handle(s.On("orders"))
 		env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
 		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
-		const id = "01890000-0000-7000-8000-000000000002"
-		for _, subscription := range []string{"archive", "orders"} {
-			ev := meshtest.Event("orders")
-			ev.ID = id
-			ev.Source = "other"
-			if _, err := js.PublishMsg(ev.Message("mesh.replay."+subscription+".orders."+ev.Type, "replay-"+subscription)); err != nil {
-				t.Fatal(err)
-			}
+		ev := meshtest.Event("orders")
+		ev.ID = "01890000-0000-7000-8000-000000000002"
+		ev.Source = "other"
+		if _, err := js.PublishMsg(ev.Message("mesh.replay.orders.orders."+ev.Type, "replay")); err != nil {
+			t.Fatal(err)
 		}
-		meshtest.Await(t, "both to be handled", func() bool { return s.Has(id) && listener.Has(id) }) // the first event is not kept for a slow tap
+		meshtest.Await(t, "the replay to be handled", func() bool { return s.Has(ev.ID) })
 		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
-		meshtest.Await(t, "the owner's to be trimmed", func() bool { return fixture.StreamCount(t, js, "mesh.replay.orders.>") == 0 })
-		meshtest.Await(t, "the tap's to be trimmed", func() bool { return fixture.StreamCount(t, js, "mesh.replay.archive.>") == 0 })
+		meshtest.Await(t, "the replay to be trimmed", func() bool { return fixture.StreamCount(t, js, "mesh.replay.orders.>") == 0 })
 	})
 }

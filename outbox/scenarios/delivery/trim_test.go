@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,9 +29,8 @@ func TestStreamLosesItsBeginningUpToWhatSomebodyNeeds(t *testing.T) {
 	env := meshtest.New(t)
 	js := fixture.RelayJetStream(t, env.NC)
 	env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
-	tap(t, js, "archive", "audit")
 	var s fixture.Sink
-	env.Handle(s.On("orders"))
+	env.Handle(s.On("orders"), s.On("audit"))
 	env.Write(fixture.Events("orders", 50)...)
 	env.Write(fixture.Events("audit", 10)...)
 	env.AwaitCount(outbox.StatusDispatched, 60)
@@ -42,7 +43,7 @@ func TestStreamLosesItsBeginningUpToWhatSomebodyNeeds(t *testing.T) {
 	meshtest.Await(t, "the stream's beginning to go", func() bool { return left() == [3]uint64{50, 0, 10} })
 }
 
-// An hour's worth of handled messages stays for taps that come late, unless they leave no room.
+// An hour's worth of handled messages stays for `jetmesh recover`, unless they leave no room.
 func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -119,12 +120,8 @@ func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
 	}{
 		"a retry":                                  {"orders", waitForRetry},
 		"an owner that is away":                    {"orders", waitForOwner},
-		"an owner that is away, among tapped":      {"audit", waitForOwner},
 		"an ordered owner that is away":            {"orders", waitForOrdered},
-		"an ordered one, among tapped events":      {"audit", waitForOrdered},
 		"an ordered one, among others in order":    {"ordered", waitForOrdered},
-		"a replay to a tap that is away":           {"orders", waitForTap},
-		"a replay to a tap, among tapped events":   {"audit", waitForTap},
 		"an owner that is away, of another outbox": {"orders", waitForOther},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -132,13 +129,10 @@ func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
 			env := meshtest.New(t)
 			limitEvents(t, env.NC, 3<<20)
 			env.Relay(outbox.RelayConfig{})
-			tap(t, fixture.RelayJetStream(t, env.NC), "listener", "audit")
 			arrive := c.wait(t, env)
-			if c.flow != "audit" {
-				sub := new(fixture.Sink).On(c.flow)
-				sub.Ordered = c.flow == "ordered"
-				env.Handle(sub)
-			}
+			sub := new(fixture.Sink).On(c.flow)
+			sub.Ordered = c.flow == "ordered"
+			env.Handle(sub)
 			more := make([]mesh.Event, 20)
 			for range 10 {
 				for i := range more {
@@ -159,30 +153,29 @@ func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
 func TestTrimmingBySubjectLeavesTheOtherEventsOfADurable(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	limitEvents(t, env.NC, 3<<20)
+	js := fixture.RelayJetStream(t, env.NC)
 	env.Relay(outbox.RelayConfig{})
 	waitForOrdered(t, env)
-	var orders, heard fixture.Sink
-	taps := []mesh.Subscription{mesh.Tap("both", heard.On("mail")), mesh.Tap("both", heard.On("orders"))}
-	_, stop := env.Handle(taps...)
-	js := fixture.RelayJetStream(t, env.NC)
-	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_both"); return err == nil })
+	var s fixture.Sink
+	both := []mesh.Subscription{s.On("parcels"), s.On("orders")}
+	for i := range both {
+		both[i].Name = "both"
+	}
+	_, stop := env.Handle(both...)
+	env.Write(large("orders", 10)...)
+	awaitRows(t, env, "orders", outbox.StatusDispatched, 10)
+	fixture.AwaitAcked(t, env, "both", 0)
 	stop()
-	kept := fixture.EventsInfo(t, env.NC).State.LastSeq + 1
-	env.Write(meshtest.Event("mail"))
-	meshtest.Await(t, "the tap's event", func() bool { return fixture.EventsInfo(t, env.NC).State.LastSeq >= kept })
+	kept := env.AwaitStatus(env.Write(meshtest.Event("parcels"))[0].Row.ID, outbox.StatusDispatching).StreamSeq
+	env.Write(large("orders", 30)...)
+	awaitRows(t, env, "orders", outbox.StatusDispatching, 30)
 
-	env.Handle(orders.On("orders"))
-	for range 4 { // more than the stream holds
-		env.Write(large("orders", 20)...)
-	}
-	env.AwaitCount(outbox.StatusDispatched, 1+80)
-	info, err := js.ConsumerInfo("MESH_EVENTS", "tap_both")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if info.AckFloor.Stream >= kept {
-		t.Errorf("the tap has moved to message %d, past message %d, which it has not handled", info.AckFloor.Stream, kept)
+	limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
+	meshtest.Await(t, "the handled orders to be purged", func() bool { return fixture.StreamCount(t, js, "mesh.events.orders.>") == 30 })
+	info, err := js.ConsumerInfo("MESH_EVENTS", "own_both")
+	requireNoError(t, err)
+	if info.AckFloor.Stream >= uint64(kept) {
+		t.Errorf("the durable has moved to message %d, past message %d, which it has not handled", info.AckFloor.Stream, kept)
 	}
 }
 
@@ -237,36 +230,6 @@ func waitForOther(t *testing.T, env *meshtest.Env) (arrive func()) {
 	}
 }
 
-// Of two taps the one whose name comes first has the later replay.
-func waitForTap(t *testing.T, env *meshtest.Env) (arrive func()) {
-	js := fixture.RelayJetStream(t, env.NC)
-	names := []string{"backup", "archive"}
-	got, taps := map[string]*fixture.Sink{}, make([]mesh.Subscription, len(names))
-	for i, name := range names {
-		got[name] = new(fixture.Sink)
-		taps[i] = mesh.Tap(name, got[name].On("mail"))
-	}
-	_, stop := env.Handle(taps...)
-	for _, name := range names {
-		meshtest.Await(t, "tap "+name, func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_"+name); return err == nil })
-	}
-	stop()
-	for _, name := range names {
-		ev := meshtest.Event("mail")
-		ev.ID = "01890000-0000-7000-8000-000000000002"
-		ev.Source = "other"
-		if _, err := js.PublishMsg(ev.Message("mesh.replay."+name+".mail."+ev.Type, "replay-"+name)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return func() {
-		env.Handle(taps...)
-		for name, s := range got {
-			meshtest.Await(t, name+" to get its replay", func() bool { return s.Count() == 1 })
-		}
-	}
-}
-
 // large are events of 50 KB.
 func large(consumer string, n int) []mesh.Event {
 	all := make([]mesh.Event, n)
@@ -277,55 +240,46 @@ func large(consumer string, n int) []mesh.Event {
 	return all
 }
 
-// A replay to a tap goes to the stream's end when that loses its beginning, for which there must be room.
-func TestReplayWithoutRoomToMoveKeepsNobodyOut(t *testing.T) {
+// The stream holds half of the source's events.
+func TestTapThatIsDownWhileTheStreamIsTrimmedMissesNothing(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
-	js := fixture.RelayJetStream(t, env.NC)
-	var s, got fixture.Sink
-	archive := mesh.Tap("archive", got.On("mail"))
-	_, stop := env.Handle(archive)
-	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_archive"); return err == nil })
-	stop()
-	ev := large("mail", 1)[0]
-	ev.ID = "01890000-0000-7000-8000-000000000002"
-	ev.Source = "other"
-	if _, err := js.PublishMsg(ev.Message("mesh.replay.archive.mail."+ev.Type, "replay")); err != nil {
-		t.Fatal(err)
-	}
-	env.Relay(outbox.RelayConfig{})
-	env.Handle(s.On("orders"))
-	env.Write(large("orders", 20)...)
-	env.AwaitCount(outbox.StatusDispatched, 20)
-	limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
-	env.Write(large("orders", 20)...)
-	env.AwaitCount(outbox.StatusDispatched, 40)
-	env.Handle(archive)
-	meshtest.Await(t, "the replay", func() bool { return got.Has(ev.ID) })
-}
+	for _, ordered := range []bool{false, true} {
+		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			limitEvents(t, env.NC, 3<<20)
+			var mu sync.Mutex
+			var got, want []string
+			tap := mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+				mu.Lock()
+				defer mu.Unlock()
+				got = append(got, d.ID)
+				return nil
+			}))
+			tap.Ordered = ordered
+			m, _ := env.Handle(fixture.PlainHandler("orders"))
+			requireNoError(t, m.Place(t.Context(), tap))
+			env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
+			for range 6 {
+				for _, w := range env.Write(large("orders", 20)...) {
+					want = append(want, w.Row.ID)
+				}
+			}
+			awaitRows(t, env, "orders", outbox.StatusDispatched, len(want))
 
-// What an ordered owner needs stays at the beginning of a stream that is full. A tap does not lose its latest events for that.
-func TestFullStreamKeepsItsLatestEventsForTaps(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	js := fixture.RelayJetStream(t, env.NC)
-	env.Relay(outbox.RelayConfig{})
-	waitForOrdered(t, env)
-	var s fixture.Sink
-	listener := mesh.Tap("listener", s.On("audit"))
-	m, stop := env.Handle(listener)
-	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_listener"); return err == nil })
-	env.Write(large("audit", 30)...)
-	meshtest.Await(t, "the first ones", func() bool { return s.Count() == 30 })
-	stop()
-	env.Write(large("audit", 10)...)
-	meshtest.Await(t, "the next ones to be published", func() bool { return fixture.StreamCount(t, js, "mesh.events.audit.>") == 40 })
-	limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
-	meshtest.Await(t, "older ones to go", func() bool { return fixture.StreamCount(t, js, "mesh.events.audit.>") < 40 })
-	env.Handle(listener)
-	meshtest.Await(t, "the latest ones", func() bool { return s.Count() == 40 })
-	if gaps, err := m.Gaps(t.Context(), "listener"); err != nil || len(gaps) > 0 {
-		t.Errorf("gaps %+v, %v; want none", gaps, err)
+			env.Handle(tap)
+			awaitRows(t, env, "audit-on-orders", outbox.StatusDispatched, len(want))
+			mu.Lock()
+			defer mu.Unlock()
+			if !ordered {
+				slices.Sort(got)
+				slices.Sort(want)
+				got = slices.Compact(got) // a trim may remove a message that is being handled
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("the tap has handled %d events, want the %d that were written", len(got), len(want))
+			}
+		})
 	}
 }
 

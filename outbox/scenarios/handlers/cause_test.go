@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"go.opentelemetry.io/otel"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -17,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -69,8 +71,8 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 				}))
 			env.Relay(outbox.RelayConfig{})
 			first := env.Write(meshtest.Event("pgx"), meshtest.Event("sql"))
-			env.AwaitCount(outbox.StatusDispatched, 2+3*4)
-			want := map[string]lineage.Cause{"pgx": {ID: first[0].Row.ID}, "audit": {ID: first[0].Row.ID, Tap: "audit"}, "sql": {ID: first[1].Row.ID}}
+			env.AwaitCount(outbox.StatusDispatched, 3+3*4)
+			want := map[string]lineage.Cause{"pgx": {ID: first[0].Row.ID}, "audit": {ID: taps.CopyID(uuid.MustParse(first[0].Row.ID), "audit-on-pgx").String()}, "sql": {ID: first[1].Row.ID}}
 			page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "leaf", TraceID: first[0].Row.TraceID}, 0, "")
 			if err != nil || len(page.Items) != 3*4 {
 				t.Fatalf("the trace has %d further events (%v), want 12", len(page.Items), err)

@@ -94,7 +94,7 @@ func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
 
 		env.Mesh.Defaults.Tenant = "tenant"
 		builtIn := meshaccess.Private.BuiltIn
-		check(false, "a 30s 23h 2/3 tenant, b 30s 23h 2/3 tenant, flow 90s 23h 2/3, hook 600s 0h 16/0, tap 30s 0h 2/3",
+		check(false, "a 30s 23h 2/3 tenant, b 30s 23h 2/3 tenant, flow 90s 23h 2/3, hook 600s 0h 16/0, tap 30s 23h 2/3 tenant",
 			on("a"), batchSubscriberOn(pool, "b", returnAtOnce), builtIn(on("flow")), builtIn(plain("hook")), mesh.Tap("tap", on("a")))
 
 		env.Mesh.RetryFor = time.Hour

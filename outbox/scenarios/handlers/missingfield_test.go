@@ -89,13 +89,11 @@ func TestRenamedFieldFailsUntilADeployMakesItOptional(t *testing.T) {
 	env := meshtest.New(t)
 	box := outbox.New(env.Pool)
 	var before till[outdated]
-	m, stop := env.Handle(before.handlers(box)...)
+	_, stop := env.Handle(before.handlers(box)...)
 	env.Relay(outbox.RelayConfig{})
 	pay(t, box, sent{4200})
-	id := scan[string](t, env, `select id::text from mesh.outbox where consumer = 'plain'`)
 	meshtest.Await(t, "each handler's first attempt", func() bool {
-		atTap, _, _ := m.Record(t.Context(), "tap", id)
-		return len(before.taken()) > 0 || atTap != nil && scan[bool](t, env, `select bool_and(status = 'failed') from mesh.outbox`)
+		return len(before.taken()) > 0 || scan[bool](t, env, `select bool_and(status = 'failed') and bool_or(consumer = 'tap-on-plain') from mesh.outbox`)
 	})
 	if got := before.taken(); len(got) > 0 {
 		t.Fatalf("a payment of 4200 cents was handled as %+v", got)

@@ -100,8 +100,4 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 		}
 		awaitRuns(name, good, 2)
 	}
-	if err := op.Redeliver(t.Context(), "search", good.ID, outbox.Action{}); err != nil {
-		t.Fatal(err)
-	}
-	awaitRuns("search", good, 3)
 }

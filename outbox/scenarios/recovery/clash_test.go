@@ -31,7 +31,7 @@ type snapshot struct {
 	tables []string
 }
 
-var outboxTables = []string{"mesh.meta", "mesh.outbox", "mesh.failure", "mesh.topic_event", "mesh.topic", "mesh.topic_subscriber", "mesh.scheduled"}
+var outboxTables = []string{"mesh.meta", "mesh.outbox", "mesh.failure", "mesh.topic_event", "mesh.topic", "mesh.topic_subscriber", "mesh.scheduled", "mesh.tap"}
 
 func takeSnapshot(t *testing.T, env *meshtest.Env, tables ...string) snapshot {
 	for i, table := range tables {
@@ -248,8 +248,13 @@ func TestEventThatHandlersWriteAgainKeepsItsActionAndIsNoClash(t *testing.T) {
 		if len(ids) != 2 || ids[0] == ids[1] || actions[0] == "" || actions[0] != actions[1] {
 			s.t.Errorf("the partner has got the events %q with the actions %q, want two events of one action", ids, actions)
 		}
-		if v := s.vanished(time.Time{}); v.Count > 0 || v.WrittenAgain != 2 || len(s.clashes(s.operator())) > 0 {
-			s.t.Errorf("got the vanished events %+v and the clashes %+v, want only two repeats", v, s.clashes(s.operator()))
+		v := s.vanished(time.Time{})
+		if v.Count > 0 || v.WrittenAgain != 3 || len(s.clashes(s.operator())) > 0 {
+			s.t.Errorf("got the vanished events %+v and the clashes %+v, want only two repeats and the partner's copy", v, s.clashes(s.operator()))
+		}
+		i := slices.IndexFunc(v.Events, func(e repair.VanishedEvent) bool { return slices.Contains(e.DeliveredTo, "partner") })
+		if i < 0 || v.Events[i].EventID != ids[0] || !slices.Equal(v.GetTwice, []string{"partner"}) {
+			s.t.Errorf("got %+v, want the partner's event under the id %s, which it has seen", v, ids[0])
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	osexec "os/exec"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -240,6 +241,38 @@ func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 		t.Errorf("the scheduled event has %d effects", n)
 	}
 	fixture.Rollback(t, stranger)
+}
+
+// The event failed and was sent again before the failover, so the stream knows the id that the row's next message would get.
+func TestEventThatWasSentAgainBeforeAFailoverIsSentOnceMore(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var ready atomic.Bool
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		switch {
+		case ready.Load():
+			return nil
+		case d.Attempt == 1:
+			return mesh.RetryAfter(time.Millisecond, errors.New("not yet"))
+		case d.Attempt == 2:
+			return mesh.Postpone(time.Millisecond, nil)
+		}
+		return mesh.Postpone(time.Second, nil)
+	}))
+	stop := fixture.StartRelay(t, env)
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	meshtest.Await(t, "a run of the second message", func() bool {
+		row, _ := env.Row(id)
+		return row.Attempt >= 3
+	})
+	stop()
+
+	// As the standby has it.
+	exec(t, env, `update mesh.outbox set status = 'dispatching', tracked_status = null, attempt = 0, next_retry_at = null, stream_seq = 1`)
+	exec(t, env, `update mesh.meta set lease_epoch = 0, relay_low = 0`)
+	ready.Store(true)
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitStatus(id, outbox.StatusDispatched)
 }
 
 // By the lease of before a relay knows a restored backup. One that cannot begin leaves it to the next.

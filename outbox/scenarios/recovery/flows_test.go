@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/saga/flow"
 )
 
@@ -255,7 +256,10 @@ func TestRestoredFlowIsRemindedOfAnUnfinishedUndo(t *testing.T) {
 		f.slowCharges.Store(true)
 		f.failingRefunds.Store(true)
 		stopBank := f.openAtTheBackup()
+		var tapped fixture.Sink // its copy of the undo vanishes too
+		f.bank.Handle(mesh.Tap("audit", tapped.On("bank")))
 		f.awaitLedger(f.bank, "charge")
+		meshtest.Await(f.t, "the tap to get the request and its undo", func() bool { return tapped.Count() >= 2 })
 		stopBank()
 		f.restoreAndRecover()
 		vanished := f.vanished(time.Time{})

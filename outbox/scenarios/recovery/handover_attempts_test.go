@@ -57,7 +57,7 @@ func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 				}
 			}
 			l.Relay(outbox.RelayConfig{})
-			meshtest.Await(t, "the event to reach the tap alone", func() bool { row, _ := l.Row(id); return row.Unowned })
+			meshtest.Await(t, "the event to be unowned", func() bool { row, _ := l.Row(id); return row.Unowned })
 			l.Handle(owner)
 			meshtest.Await(t, "the owner's success", func() bool {
 				row, _ := l.Row(id)

@@ -50,7 +50,6 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 			_, stop := r.Relay(outbox.RelayConfig{})
 			ids := l.writeUnowned(3)
 			stop()
-			l.trim()
 			r.BackUp()
 
 			if err := l.Admin.Place(t.Context(), owner); err != nil {
@@ -58,10 +57,12 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 			}
 			if c.recorded {
 				settle()
-				l.trim()
+				stream, err := l.Admin.Events(t.Context())
+				requireNoError(t, err)
+				requireNoError(t, stream.Purge(t.Context()))
 			} else {
 				_, stop = r.Relay(outbox.RelayConfig{})
-				r.AwaitCount(outbox.StatusDispatching, len(ids))
+				l.awaitOrders(outbox.StatusDispatching, len(ids))
 				stop()
 				r.HandleAll(owner)
 			}
@@ -127,20 +128,20 @@ func TestOwnerThatReturnsAfterATapGetsTheEventsOfALostStore(t *testing.T) {
 	before := withTapFirst(t, meshtest.New(t))
 	_, stop := before.Relay(outbox.RelayConfig{})
 	ids := before.writeUnowned(3)
-	before.trim()
 	if err := before.Admin.Place(t.Context(), before.owner(true)); err != nil {
 		t.Fatal(err)
 	}
-	before.AwaitCount(outbox.StatusDispatching, 3) // handed over
+	before.awaitOrders(outbox.StatusDispatching, 3) // handed over
 	ids = append(ids, before.write(3)...)
-	before.AwaitCount(outbox.StatusDispatching, 6)
+	before.awaitOrders(outbox.StatusDispatching, 6)
+	before.awaitCopies(ids)
 	stop()
 
 	_, nc := natstest.Start(t)
 	l := withTapFirst(t, meshtest.On(t, before.Pool, nc))
 	l.Relay(outbox.RelayConfig{})
 	ids = append(ids, l.writeUnowned(3)...)
-	l.AwaitCount(outbox.StatusDispatched, 6)
+	l.awaitOrders(outbox.StatusDispatched, 6)
 	l.Handle(l.owner(true))
 	l.requireHandled(true, append(ids, l.write(3)...)...)
 }

@@ -13,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -37,7 +36,7 @@ type lateOwner struct {
 func withTapFirst(t *testing.T, env *meshtest.Env) *lateOwner {
 	l := &lateOwner{Env: env, t: t}
 	l.Admin, _ = env.Handle(mesh.Tap("audit", l.tap.On("orders")))
-	l.awaitDurable("tap_audit")
+	l.awaitDurable("own_audit")
 	return l
 }
 
@@ -55,28 +54,27 @@ func (l *lateOwner) write(n int) (ids []string) {
 	return ids
 }
 
-// writeUnowned returns when the rows are marked and the tap has the events.
+// writeUnowned returns when the rows are marked and the tap has settled its copies.
 func (l *lateOwner) writeUnowned(n int) []string {
 	ids := l.write(n)
 	meshtest.Await(l.t, "unowned rows", func() bool {
-		return scan[int](l.t, l.Env, `select count(*) from mesh.outbox where unowned and id = any($1)`, ids) == n &&
-			!slices.ContainsFunc(ids, func(id string) bool { return !l.tap.Has(id) })
+		return scan[int](l.t, l.Env, `select count(*) from mesh.outbox where unowned and id = any($1)`, ids) == n
 	})
+	l.awaitCopies(ids)
 	return ids
 }
 
-func (l *lateOwner) stream() jetstream.Stream {
-	stream, err := fixture.PatientJetStream(l.t, l.NC).Stream(l.t.Context(), "MESH_EVENTS")
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	return stream
+func (l *lateOwner) awaitCopies(ids []string) {
+	const settled = `select count(*) from mesh.outbox where status = 'dispatched' and id in (select mesh.topic_copy_id(unnest($1::uuid[]), 'audit-on-orders', 0))`
+	meshtest.Await(l.t, "the tap to settle its copies", func() bool { return scan[int](l.t, l.Env, settled, ids) == len(ids) })
 }
 
-func (l *lateOwner) trim() {
-	if err := l.stream().Purge(l.t.Context()); err != nil {
-		l.t.Fatal(err)
-	}
+// awaitOrders leaves out the tap's copies.
+func (l *lateOwner) awaitOrders(status string, n int) {
+	l.t.Helper()
+	meshtest.Await(l.t, fmt.Sprintf("%d orders to be %s", n, status), func() bool {
+		return scan[int](l.t, l.Env, `select count(*) from mesh.outbox where consumer = 'orders' and status = $1`, status) == n
+	})
 }
 
 func (l *lateOwner) exec(statement string, args ...any) {
@@ -122,7 +120,7 @@ func (l *lateOwner) requireHandled(ordered bool, ids ...string) {
 	}
 }
 
-// The first events are trimmed, the next are still in the stream, and the last are written while the owner starts.
+// The last events are written while the owner starts.
 func TestLateOwnerGetsUnownedEventsOnce(t *testing.T) {
 	t.Parallel()
 	for _, ordered := range []bool{false, true} {
@@ -134,8 +132,6 @@ func TestLateOwnerGetsUnownedEventsOnce(t *testing.T) {
 			if row, _ := l.Row(ids[0]); row.Status != outbox.StatusDispatched || !row.Unowned {
 				t.Errorf("status %s, unowned %t", row.Status, row.Unowned)
 			}
-			l.trim()
-			ids = append(ids, l.writeUnowned(30)...)
 			l.Handle(l.owner(ordered))
 			meshtest.Await(t, "the first row to be handed over", func() bool {
 				ids = append(ids, l.write(1)...)
@@ -144,6 +140,7 @@ func TestLateOwnerGetsUnownedEventsOnce(t *testing.T) {
 			})
 			ids = append(ids, l.write(5)...)
 			l.requireHandled(ordered, ids...)
+			l.awaitCopies(ids)
 			if l.tap.Count() != len(ids) {
 				t.Errorf("the tap got %d of %d events", l.tap.Count(), len(ids))
 			}
@@ -156,7 +153,6 @@ func TestHandoverLeavesUnmarkedAndErasedRowsAlone(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(4)
-	l.trim()
 	l.exec(`update mesh.outbox set unowned = null where id = $1`, ids[0]) // a stored row may lack the mark
 	l.exec(`update mesh.outbox set payload = '', content_type = $2 where id = $1`, ids[1], mesh.ErasedContentType)
 	l.exec(`update mesh.outbox set payload = '' where id = $1`, ids[2])
@@ -202,55 +198,38 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 	if _, err := op.Replay(t.Context(), ids[1-slices.Index(ids, letter.ID)], outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	l.AwaitCount(outbox.StatusDispatched, 2)
+	l.awaitOrders(outbox.StatusDispatched, 2)
 }
 
-// The stream may hold outcomes of unowned messages. Messages without the header make them here, since the handler runs.
-func TestOwnerThatHandlesFirstMessagesGetsNoSecond(t *testing.T) {
-	t.Parallel()
-	l := withTapFirst(t, meshtest.New(t))
-	_, stop := l.Relay(outbox.RelayConfig{})
-	ids := l.writeUnowned(20)
-	stop()
-	stream, js := l.stream(), fixture.PatientJetStream(t, l.NC)
-	for i, id := range ids[10:] {
-		raw, err := stream.GetMsg(t.Context(), uint64(11+i))
-		if err != nil {
-			t.Fatal(err)
-		}
-		e, _ := mesh.ParseMessage(raw.Header, raw.Data)
-		ack, err := js.PublishMsg(t.Context(), e.Message(l.Admin.Names.ReplaySubject("orders", e.Consumer, e.Type), "first "+id))
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.exec(`update mesh.outbox set stream_seq = $2 where id = $1`, e.ID, ack.Sequence)
-	}
-	l.Handle(l.owner(false))
-	meshtest.Await(t, "outcomes that wait for a relay", func() bool {
-		d, _, _ := l.Admin.Durable(t.Context(), "own_orders")
-		return d.AckFloor == 30
-	})
-	l.Relay(outbox.RelayConfig{})
-	l.requireHandled(false, ids...)
-	if n := scan[int](t, l.Env, `select count(*) from mesh.outbox where generation > 0`); n != 10 {
-		t.Errorf("%d rows were handed over, want the 10 without an outcome", n)
-	}
-}
-
-// A killed relay has published events for taps, and has not marked their rows.
+// A crash of Postgres has lost the marks of ten rows. The stream holds messages for five of them, which the owner skips.
 func TestOwnerGetsUnownedEventsWhoseRowsWereNotMarked(t *testing.T) {
 	t.Parallel()
 	l := withTapFirst(t, meshtest.New(t))
 	_, stop := l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(20)
 	stop()
-	l.exec(`update mesh.outbox set status = 'pending', unowned = null, published_at = null, settled_at = null, stream_seq = null where id = any($1)`, ids[10:])
+	l.exec(`update mesh.outbox set status = 'pending', unowned = null, published_at = null, settled_at = null where id = any($1)`, ids[10:])
 	l.exec(`update mesh.meta set relay_low = 0`)
+	for _, id := range ids[10:15] {
+		storeUnownedMessage(t, l.Env, id)
+	}
 	l.Handle(l.owner(true))
 	l.awaitDurable("own_orders")
 	ids = append(ids, l.write(5)...)
 	l.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
 	l.requireHandled(true, ids...)
+}
+
+// storeUnownedMessage stores the message that 0.8 has sent for an event without an owner.
+func storeUnownedMessage(t *testing.T, env *meshtest.Env, id string) (seq uint64) {
+	row, _ := env.Row(id)
+	row.Source = scan[string](t, env, `select source_id::text from mesh.meta`)
+	m := env.NewMesh()
+	msg := row.Message(m.Names.EventSubject(row.Consumer, row.Type), row.MsgID())
+	msg.Header.Set(sibling.HeaderUnowned, "true")
+	ack, err := m.JetStream().PublishMsg(t.Context(), msg)
+	requireNoError(t, err)
+	return ack.Sequence
 }
 
 // A locked row stops the first relay's handover halfway.
@@ -261,7 +240,7 @@ func TestNextRelayFinishesAHandover(t *testing.T) {
 	ids := l.writeUnowned(20)
 	tx := fixture.LockRow(t, l.Env, ids[10])
 	l.Handle(l.owner(true))
-	l.AwaitCount(outbox.StatusPending, 19)
+	l.awaitOrders(outbox.StatusPending, 19)
 	ids = append(ids, l.write(5)...)
 	stop()
 	if err := tx.Rollback(t.Context()); err != nil {
@@ -269,32 +248,6 @@ func TestNextRelayFinishesAHandover(t *testing.T) {
 	}
 	l.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
 	l.requireHandled(true, ids...)
-}
-
-// The failing event lies before the unowned ones in the stream, and holds the owner's ack floor back.
-func TestHandoverDoesNotWaitForTheRetryOfAnotherEvent(t *testing.T) {
-	t.Parallel()
-	l := withTapFirst(t, meshtest.New(t))
-	l.Relay(outbox.RelayConfig{})
-	other := meshtest.Event("orders")
-	other.ID = "not-from-an-outbox"
-	other.Type = "order.broken"
-	if _, err := fixture.PatientJetStream(t, l.NC).PublishMsg(t.Context(), other.Message(l.Admin.Names.EventSubject("orders", other.Type), other.ID)); err != nil {
-		t.Fatal(err)
-	}
-	id := l.writeUnowned(1)[0]
-	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		if d.ID == other.ID {
-			return errors.New("broken")
-		}
-		return nil
-	})
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
-	l.Handle(sub)
-	meshtest.Await(t, "the owner's success", func() bool {
-		row, _ := l.Row(id)
-		return row.Status == outbox.StatusDispatched && row.Attempt == 1
-	})
 }
 
 func TestEachOutboxHandsOverItsOwnEvents(t *testing.T) {
@@ -306,12 +259,12 @@ func TestEachOutboxHandsOverItsOwnEvents(t *testing.T) {
 	second.Relay(outbox.RelayConfig{})
 	l.writeUnowned(10)
 	second.Write(fixture.Events("orders", 10)...)
-	second.AwaitCount(outbox.StatusDispatched, 10)
+	second.AwaitCount(outbox.StatusDispatched, 2*10)
 	var owner fixture.Sink
 	l.Handle(owner.On("orders"))
 	for _, env := range []*meshtest.Env{l.Env, second} {
 		meshtest.Await(t, "the owner's outcomes", func() bool {
-			return scan[int](t, env, `select count(*) from mesh.outbox where status = 'dispatched' and attempt = 1`) == 10
+			return scan[int](t, env, `select count(*) from mesh.outbox where consumer = 'orders' and status = 'dispatched' and attempt = 1`) == 10
 		})
 	}
 	if owner.Count() != 20 || len(owner.Twice()) > 0 {
@@ -319,7 +272,7 @@ func TestEachOutboxHandsOverItsOwnEvents(t *testing.T) {
 	}
 }
 
-// The owner has a durable but no process, so it does not pass the first messages.
+// The owner has a durable but no process.
 func TestUnownedRowsOutliveTheRetentionOnceTheyHaveAnOwner(t *testing.T) {
 	t.Parallel()
 	l := withTapFirst(t, meshtest.New(t))
@@ -329,7 +282,7 @@ func TestUnownedRowsOutliveTheRetentionOnceTheyHaveAnOwner(t *testing.T) {
 	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
 		t.Fatal(err)
 	}
-	l.exec(`update mesh.outbox set created_at = now() - interval '1 year', settled_at = now() - interval '1 year', unowned = nullif(id <> $1, false)`, ids[0])
+	l.exec(`update mesh.outbox set created_at = now() - interval '1 year', settled_at = now() - interval '1 year', unowned = nullif(id <> $1, false) where consumer = 'orders'`, ids[0])
 	l.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the purge of the other row", func() bool {
 		return scan[int](t, l.Env, `select count(*) from mesh.outbox where id = $1`, ids[0]) == 0
@@ -344,11 +297,10 @@ func TestHandoverOutlivesARemovedOwner(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{MaxLag: 5})
 	ids := l.writeUnowned(20)
-	l.trim()
 	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
 		t.Fatal(err)
 	}
-	l.AwaitCount(outbox.StatusDispatching, 5)
+	l.awaitOrders(outbox.StatusDispatching, 5)
 	if err := l.Admin.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -363,11 +315,8 @@ func TestMoveOfAnOrderedOwnerWaitsForTheHandover(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(5)
-	l.trim()
-	if err := l.Admin.Place(t.Context(), l.owner(true)); err != nil {
-		t.Fatal(err)
-	}
-	l.AwaitCount(outbox.StatusDispatching, 5)
+	requireNoError(t, l.Admin.Place(t.Context(), l.owner(true)))
+	l.awaitOrders(outbox.StatusDispatching, 5)
 	ids = append(ids, l.write(5)...)
 	op := outbox.Operator{DB: l.Pool, Mesh: l.Admin}
 	_, err := op.Move(t.Context(), mesh.Move{From: "orders", To: "sales", Wait: 100 * time.Millisecond}, outbox.MoveOptions{NoInbox: true})
@@ -389,11 +338,10 @@ func TestMoveTakesAHandoverAlong(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{MaxLag: 5})
 	ids := l.writeUnowned(10)
-	l.trim()
 	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
 		t.Fatal(err)
 	}
-	l.AwaitCount(outbox.StatusDispatching, 5)
+	l.awaitOrders(outbox.StatusDispatching, 5)
 	if _, err := (outbox.Operator{DB: l.Pool, Mesh: l.Admin}).Move(t.Context(), mesh.Move{From: "orders", To: "sales"}, outbox.MoveOptions{NoInbox: true}); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,9 @@ package recovery
 import (
 	"context"
 	"errors"
-	"sync"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -15,71 +17,77 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/testkit/fixture"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
 )
 
-// One event goes to one tap again, after a success and after its last failure; neither its row nor its owner see anything of it.
-func TestEventIsRedeliveredToOneTapAlone(t *testing.T) {
+// The event goes to one endpoint again, after a success and after its last failure.
+func TestEventIsRedeliveredToOneEndpointAlone(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var mu sync.Mutex
-	calls, broken := map[string]int{}, false
-	count := func(name string) mesh.Handler {
-		return func(context.Context, mesh.Delivery[[]byte]) error {
-			mu.Lock()
-			defer mu.Unlock()
-			calls[name]++
-			if name == "hook" && broken {
-				return mesh.Permanent(errors.New("gone"))
-			}
-			return nil
+	var calls fixture.Runs
+	var broken atomic.Bool
+	partners := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if broken.Load() {
+			w.WriteHeader(http.StatusBadRequest)
 		}
+		calls.Add(r.URL.Path[1:])
+	}))
+	t.Cleanup(partners.Close)
+	called := calls.Count
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		calls.Add("owner")
+		return nil
+	}))
+	create := func(name string) (queue string) {
+		settings := webhook.Endpoint{URL: partners.URL + "/" + name, Signing: new(false), RetryClientErrors: new(false)}
+		e, err := endpoints.NewRegistry(m).Create(t.Context(), endpoints.Endpoint{Name: name, Consumers: []string{"orders"}, Types: []string{"order.*"}, Settings: settings}, "ann")
+		requireNoError(t, err)
+		requireNoError(t, endpoints.NewRegistry(m).Place(t.Context(), &e))
+		return endpoints.SubscriptionOf(e.ID)
 	}
-	called := func(name string) int {
-		mu.Lock()
-		defer mu.Unlock()
-		return calls[name]
-	}
-	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count("owner")), mesh.Tap("hook", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count("hook"))),
-		mesh.Tap("other", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count("other"))))
+	hook := create("hook")
+	create("other")
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
+	requireNoError(t, err)
+	env.Run("runner", runner.Run)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	env.AwaitStatus(id, outbox.StatusDispatched)
-	meshtest.Await(t, "both taps", func() bool { return called("hook") == 1 && called("other") == 1 })
+	meshtest.Await(t, "the owner and both endpoints", func() bool {
+		row, _ := env.Row(id)
+		return row.Status == outbox.StatusDispatched && row.Attempt == 1 && called("hook") == 1 && called("other") == 1
+	})
 	before, _ := env.Row(id)
 
 	op, act := fixture.Operator(env, m), outbox.Action{By: "ann", Reason: "they lost it", ResetRetries: true}
 	again := func(want int, status string) {
 		t.Helper()
-		if err := op.Redeliver(t.Context(), "hook", id, act); err != nil {
+		if err := op.Redeliver(t.Context(), hook, id, act); err != nil {
 			t.Fatal(err)
 		}
-		meshtest.Await(t, "the tap to have it again", func() bool { return called("hook") == want })
+		meshtest.Await(t, "the endpoint to have it again", func() bool { return called("hook") == want })
 		meshtest.Await(t, "its record to be "+status, func() bool {
-			rec, _, err := m.Record(t.Context(), "hook", id)
+			rec, _, err := m.Record(t.Context(), hook, id)
 			return err == nil && rec != nil && rec.Status == status && rec.Generation == want-1 && rec.DecidedBy == "ann"
 		})
 	}
 	again(2, mesh.RecordDispatched)
-	mu.Lock()
-	broken = true
-	mu.Unlock()
+	broken.Store(true)
 	again(3, mesh.RecordFailed)
-	mu.Lock()
-	broken = false
-	mu.Unlock()
+	broken.Store(false)
 	again(4, mesh.RecordDispatched)
 
 	state := (*outbox.StateError)(nil)
-	for _, tap := range []string{"orders", "hook"} {
-		stock := env.Write(meshtest.Event("stock"))[0].Row.ID
-		if err := op.Redeliver(t.Context(), tap, stock, act); !errors.As(err, &state) {
-			t.Errorf("an event of another consumer to %s: %v", tap, err)
-		}
+	if err := op.Redeliver(t.Context(), hook, env.Write(meshtest.Event("stock"))[0].Row.ID, act); !errors.As(err, &state) {
+		t.Errorf("an event of another consumer: %v", err)
+	}
+	if err := op.Redeliver(t.Context(), "orders", id, act); !errors.As(err, &state) {
+		t.Errorf("to the owner: %v", err)
 	}
 	if err := op.Redeliver(t.Context(), "nobody", id, act); !errors.Is(err, mesh.ErrNoSubscription) {
 		t.Errorf("to nobody: %v", err)
 	}
-	if err := op.Redeliver(t.Context(), "hook", uuid.NewString(), act); !errors.Is(err, outbox.ErrNotFound) {
+	if err := op.Redeliver(t.Context(), hook, uuid.NewString(), act); !errors.Is(err, outbox.ErrNotFound) {
 		t.Errorf("an event that is not there: %v", err)
 	}
 	after, _ := env.Row(id)

@@ -50,10 +50,6 @@ func TestRefillThatForgetsANoteIsNotAnsweredByAnEarlierRun(t *testing.T) {
 			slow.Close()
 			r.wantEffects(3)
 		}
-
-		r := newResender(t, env, "tap-retrying", true, 1, 2)
-		r.resendBeforeTheRunEnds()
-		r.wantEffects(2)
 	})
 }
 

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -19,9 +21,8 @@ import (
 	"jetmesh/outbox/internal/testkit/fixture"
 )
 
-// The events of the span, over several batches, go to the tap as they were written, and to nobody
-// else; neither their rows nor the owner's records are touched by it.
-func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
+// The events are from before the tap's start, and fill several batches.
+func TestRefillGivesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
@@ -54,26 +55,19 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	}
 	env.Write(meshtest.Event("stock"))
 	env.AwaitCount(outbox.StatusDispatched, n+1)
+	exec(t, env, `update mesh.outbox set published_at = published_at - interval '1 minute'`) // beyond the allowance for clocks
 	m, _ := env.Handle(tap)
-	meshtest.Await(t, "the tap", func() bool {
-		s, err := m.Subscription(t.Context(), "hooks")
-		return err == nil && s.Durable != nil
-	})
+	requireNoError(t, m.WaitStarted(t.Context()))
 	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	early, late, purged := ids[0], ids[1], ids[2]
 	for statement, id := range map[string]string{
 		`update mesh.outbox set published_at = now() - interval '2 hours', created_at = now() - interval '2 hours' where id = $1`: early,
-		`update mesh.outbox set created_at = now() + interval '2 hours', published_at = now() + interval '2 hours' where id = $1`: late,
+		`update mesh.outbox set created_at = now() + interval '2 hours' where id = $1`:                                            late,
 		`update mesh.outbox set payload = '' where id = $1`:                                                                       purged,
 	} {
 		if _, err := env.Pool.Exec(t.Context(), statement, id); err != nil {
 			t.Fatal(err)
 		}
-	}
-	skipped := ids[3] // at the tap
-	rec := mesh.Record{EventID: skipped, Subscription: "hooks", Generation: 1, Status: mesh.RecordSkipped}
-	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
-		t.Fatal(err)
 	}
 	before, _ := env.Row(ids[4])
 
@@ -82,25 +76,17 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	if want := (outbox.Refilled{Published: n - 3, Missing: 1}); err != nil || done != want {
 		t.Errorf("%+v, want %+v: %v", done, want, err)
 	}
-	meshtest.Await(t, "the tap to handle them", func() bool { mu.Lock(); defer mu.Unlock(); return len(got) == n-4 })
-	done, err = op.Refill(t.Context(), "hooks", "orders", from, to, outbox.RefillOptions{})
-	if want := (outbox.Refilled{Duplicate: n - 3, Missing: 1}); err != nil || done != want {
-		t.Errorf("again: %+v, want %+v: %v", done, want, err)
-	}
-	meshtest.Await(t, "the tap to be done", func() bool {
-		s, err := m.Subscription(t.Context(), "hooks")
-		return err == nil && s.Lag() == 0
-	})
+	env.AwaitCount(outbox.StatusDispatched, n+1+n-3)
 	mu.Lock()
 	defer mu.Unlock()
-	for _, id := range []string{early, late, purged, skipped} {
+	for _, id := range []string{early, late, purged} {
 		if _, ok := got[id]; ok {
 			t.Errorf("event %s was handled", id)
 		}
 	}
 	d := got[ids[4]]
-	if calls != n-4 || d.Headers["x-shop"] != "é" || string(d.Payload) != string(before.Payload) || d.IdempotencyKey != before.IdempotencyKey || !d.Time.Equal(before.Time) || d.Source == "" {
-		t.Errorf("%d calls, one with %+v; want all but 4 events, each as written and with a source", calls, d.Event)
+	if calls != n-3 || d.Headers["x-shop"] != "é" || string(d.Payload) != string(before.Payload) || d.IdempotencyKey != before.IdempotencyKey || !d.Time.Equal(before.Time) || d.Source == "" {
+		t.Errorf("%d calls, one with %+v; want all but 3 events, each as written and with a source", calls, d.Event)
 	}
 	after, attempts := env.Row(ids[4])
 	if diff := cmp.Diff(before, after); diff != "" || len(attempts) > 0 {
@@ -170,46 +156,32 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	}
 }
 
-// The row follows what was decided at its owner, and not what was decided at a tap.
-func TestRowDoesNotFollowATapsDecision(t *testing.T) {
+func TestOnlyTheCopyFollowsATapsDecision(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	fail := func(context.Context, mesh.Delivery[[]byte]) error {
+	fail := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("down"))
-	}
-	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail), mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail)))
-	written := env.Write(meshtest.Event("orders"), meshtest.Event("orders"), meshtest.Event("orders"))
-	for _, w := range written {
-		env.AwaitStatus(w.Row.ID, outbox.StatusFailed)
-	}
+	})
+	m, _ := env.Handle(fail, mesh.Tap("hooks", fail))
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	env.AwaitCount(outbox.StatusFailed, 2)
+	copyID := taps.CopyID(uuid.MustParse(id), "hooks-on-orders").String()
+
 	// As an operator does who ends between record and row.
-	skip := func(subscription, id string) {
-		t.Helper()
-		var rec *mesh.Record
-		var revision uint64
-		meshtest.Await(t, "the record", func() (ok bool) {
-			var err error
-			rec, revision, err = m.Record(t.Context(), subscription, id)
-			return err == nil && rec != nil && rec.RetryCount > 0
-		})
-		rec.Generation = 1
-		rec.Status = mesh.RecordSkipped
-		rec.UpdatedAt = time.Now().Add(-time.Minute)
-		if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
-			t.Fatal(err)
-		}
-	}
-	tapped := written[0].Row.ID
-	skip("hooks", tapped)
-	for _, w := range written[1:] { // the second is looked at after the first one, and that after the tap's
-		skip("orders", w.Row.ID)
-		env.AwaitStatus(w.Row.ID, outbox.StatusSkipped)
-	}
-	if row, _ := env.Row(tapped); row.Status != outbox.StatusFailed || row.Generation != 0 {
-		t.Errorf("the row is %s, generation %d", row.Status, row.Generation)
-	}
-	if rec, _, err := m.Record(t.Context(), "hooks", tapped); err != nil || rec.Status != mesh.RecordSkipped {
-		t.Errorf("the tap's record %+v: %v", rec, err)
+	var rec *mesh.Record
+	var revision uint64
+	meshtest.Await(t, "the record", func() (ok bool) {
+		var err error
+		rec, revision, err = m.Record(t.Context(), "hooks", copyID)
+		return err == nil && rec != nil && rec.RetryCount > 0
+	})
+	rec.Generation = 1
+	rec.Status = mesh.RecordSkipped
+	rec.UpdatedAt = time.Now().Add(-time.Minute)
+	requireNoError(t, meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision))
+	env.AwaitStatus(copyID, outbox.StatusSkipped)
+	if row, _ := env.Row(id); row.Status != outbox.StatusFailed || row.Generation != 0 {
+		t.Errorf("the original is %s, generation %d", row.Status, row.Generation)
 	}
 }

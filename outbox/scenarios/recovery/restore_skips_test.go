@@ -11,11 +11,65 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/testkit/fixture"
 )
+
+func TestSkipAfterARemovalHoldsForTheNextOwner(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"orders", "heir"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			fixture.Own(t, env, "orders")
+			env.Relay(outbox.RelayConfig{})
+			written := env.Write(fixture.Events("orders", 2)...)
+			env.AwaitCount(outbox.StatusDispatching, 2)
+			m := env.NewMesh()
+			requireNoError(t, m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{Force: true}))
+			_, err := fixture.Operator(env, m).Skip(t.Context(), written[0].Row.ID, outbox.Action{})
+			requireNoError(t, err)
+
+			var got fixture.Sink
+			next := got.On("orders")
+			next.Name = name
+			if name == "heir" {
+				requireNoError(t, meshaccess.Engine(m).Registry.Inherit(t.Context(), name, "orders", false))
+			}
+			env.Handle(next)
+			env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
+			fixture.AwaitAcked(t, env, name, 2)
+			if got.Has(written[0].Row.ID) {
+				t.Error("the skipped event was handled")
+			}
+		})
+	}
+}
+
+// The row has lost the outcome, and no owner is left to report it again.
+func TestRemovedOwnersSuccessDoesNotPreventASkip(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	_, stop := env.Handle(fixture.QuickRetries(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.Attempt == 1 {
+			return errors.New("not yet")
+		}
+		return nil
+	})))
+	id := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
+	stop()
+	stopRelay()
+	m := env.NewMesh()
+	requireNoError(t, m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{Force: true}))
+	exec(t, env, `update mesh.outbox set status = 'dispatching', settled_at = null`)
+	if row, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusSkipped {
+		t.Errorf("the event is %q; error %v", row.Status, err)
+	}
+}
 
 func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
 	t.Parallel()

@@ -8,9 +8,11 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -159,4 +161,35 @@ func TestRelayThatStopsAfterABackupNotesItsPosition(t *testing.T) {
 	r.Relay(outbox.RelayConfig{})
 	r.AwaitStatus(id, outbox.StatusDispatched)
 	r.RequireEffects([]string{id})
+}
+
+// A relay makes copies and recurring events again, with their former ids, while it applies the outcomes from before the restore.
+func TestLostSuccessDoesNotSettleARowThatIsMadeAgainMeanwhile(t *testing.T) {
+	t.Parallel()
+	env := fixture.WithEffects(t)
+	orders := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
+	requireNoError(t, env.NewMesh().Place(t.Context(), orders))
+	written := env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
+	kept, lost := written[0].Row.ID, written[1].Row.ID
+	_, stop := env.Relay(outbox.RelayConfig{})
+	env.AwaitCount(outbox.StatusDispatching, 2)
+	stop()
+	_, stop = env.Handle(orders)
+	fixture.AwaitAcked(t, env, "orders", 2)
+	stop()
+
+	// The lost row returns when the other is delivered again: after the inbox was asked, and before the outcomes apply.
+	const columns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id`
+	exec(t, env, `create table lost as select * from mesh.outbox where id = '`+lost+`';
+		delete from mesh.outbox where id in (select id from lost); delete from mesh.inbox; delete from effect;
+		create function remake() returns trigger language plpgsql as $$ begin
+			insert into mesh.outbox (`+columns+`) select `+columns+` from lost on conflict do nothing; return null; end $$;
+		create trigger remake after update on mesh.outbox for each row when (new.generation > old.generation) execute function remake()`)
+	meshtest.Await(t, "the allowance for clocks to pass", func() bool {
+		return time.Since(fixture.EventsInfo(t, env.NC).State.LastTime) > clockskew.Processes
+	})
+	env.Handle(orders)
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitCount(outbox.StatusDispatched, 2)
+	expectEffects(t, env, []string{kept, lost}, 1)
 }

@@ -348,9 +348,11 @@ func TestVanishedEventsNameWhoGetsThemTwice(t *testing.T) {
 			_, err := endpoints.NewRegistry(s.billing.NewMesh()).Create(ctx, e, "test")
 			requireNoError(s.t, err)
 		}
-		// This tap stands in for the router, so that no webhook is sent.
+		// This subscription stands in for the router, so that no webhook is sent.
 		ignore := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
-		s.start(meshaccess.Private.BuiltIn(mesh.Tap(endpoints.RouterOf(endpoints.TopicsConsumer), mesh.Handle(mesh.RawRoute(endpoints.TopicsConsumer, mesh.AnyType), ignore))))
+		router := mesh.Handle(mesh.RawRoute(endpoints.TopicsConsumer, mesh.AnyType), ignore)
+		router.Name = endpoints.RouterOf(endpoints.TopicsConsumer)
+		s.start(meshaccess.Private.BuiltIn(router))
 		_, stopRelay := s.billing.Relay(outbox.RelayConfig{})
 		const publish = `select mesh.publish('invoice.issued', 'invoice', '1', '1', idempotency_key => 'invoice:1')`
 		exec(s.t, s.billing, publish)

@@ -461,22 +461,6 @@ func TestSinceRepairsWhatNoMarkTells(t *testing.T) {
 	})
 }
 
-func TestTapIsToldItsRefill(t *testing.T) {
-	withTwoServices(t, func(s *twoServices) {
-		s.shop.Relay(outbox.RelayConfig{})
-		sub := mesh.Tap("audit", s.subscription())
-		backedUp := s.lose(sub)
-		s.start(sub)
-		s.expectAlarm(true)
-		s.expectNotRepaired(s.recover(repair.Options{}).Subscribers[0], "jetmesh subs resend audit --subscriber billing --from")
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "audit", "billing", backedUp.Add(-2*time.Hour), time.Now(), outbox.RefillOptions{})
-		requireNoError(s.t, err)
-		time.Sleep(time.Second)
-		s.expectAlarm(false)
-		s.expectEntries(false)
-	})
-}
-
 func TestResetOfTheReadModelEndsTheAlarm(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

@@ -101,13 +101,15 @@ func TestSuccessOfAnUnownedEventIsDoubtedAfterASwitchover(t *testing.T) {
 		p.Handle(mesh.Tap("audit", fixture.PlainHandler("mail")))
 		row := p.AwaitStatus(p.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
 		p.stopRelay()
+		seq := storeUnownedMessage(t, p.Env, row.ID)
+		exec(t, p.Env, `update mesh.outbox set stream_seq = $2 where id = $1`, row.ID, seq)
 		var mails atomic.Int32
 		p.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 			mails.Add(1)
 			return nil
 		}))
-		fixture.AwaitAcked(t, p.Env, "mail", uint64(row.StreamSeq))
-		fixture.Settle(t, p.Env, "old", wire.Outcome{EventID: row.ID, Attempt: 1, StreamSeq: uint64(row.StreamSeq)})
+		fixture.AwaitAcked(t, p.Env, "mail", seq)
+		fixture.Settle(t, p.Env, "old", wire.Outcome{EventID: row.ID, Attempt: 1, StreamSeq: seq})
 		p.switchOver(t)
 		p.Relay(outbox.RelayConfig{})
 		p.awaitRelay(t)

@@ -14,7 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/tooltest"
@@ -109,12 +112,12 @@ func newKnownState(t *testing.T) knownState {
 	skipped := write("mail", "skipped", 1)
 	env.AwaitStatus(skipped, outbox.StatusFailed)
 	must(api.SkipEvent(t.Context(), skipped, client.Action{Reason: "not needed"}, client.SkipEventParams{}))
-	env.AwaitCount(outbox.StatusFailed, 3+2+1+4)
-	env.AwaitCount(outbox.StatusDispatched, orderEvents+4+1)
+	env.AwaitCount(outbox.StatusFailed, 3+2+1+4+2*orderEvents)
+	env.AwaitCount(outbox.StatusDispatched, 2*orderEvents+4+1) // with the router's copies
 	return state
 }
 
-// rows counts the outbox's rows for the consumers that match a pattern. Only blocked events are still unsettled.
+// rows counts the outbox's rows for the consumers that match a pattern. It counts all unsettled events as blocked.
 func (k knownState) rows(t *testing.T, consumers string) (c client.Counts) {
 	t.Helper()
 	err := k.env.Pool.QueryRow(t.Context(), `
@@ -173,14 +176,14 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	prints := commandLine(t, k.base)
 	f := fmt.Sprintf
 	own, mail, ledger, shop := k.rows(t, ""), k.rows(t, "mail"), k.rows(t, "ledger"), k.rows(t, "shop3")
-	// Taps have no rows. audit and globex exhaust each order, search retries it, and archive and acme leave it pending.
-	all := client.Counts{Pending: 2 * orderEvents, Blocked: own.Blocked, Retrying: own.Retrying + orderEvents, Exhausted: own.Exhausted + 2*orderEvents, Skipped: own.Skipped}
+	// Endpoints have no rows. globex exhausts each order, and acme leaves it pending, as the tap archive does.
+	all := client.Counts{Pending: 2 * orderEvents, Blocked: own.Blocked - orderEvents, Retrying: own.Retrying, Exhausted: own.Exhausted + orderEvents, Skipped: own.Skipped}
 	mailFailing := f("%d exhausted, %d retrying", mail.Exhausted, mail.Retrying)
 	b := newTab(t, k.base, desk)
 
 	b.open("/")
 	b.shows(".nav a", f("Failures %d", all.Exhausted))
-	b.shows(".stage", f("Waiting %d and %d at taps and webhooks", all.Blocked, all.Pending))
+	b.shows(".stage", f("Waiting %d and %d at webhook endpoints", own.Blocked, orderEvents))
 	b.shows(".stage", "Running 0")
 	b.shows(".lanes tr", f("audit 0 0 %d exhausted", orderEvents))
 	b.shows(".lanes tr", "mail 0 0 "+mailFailing)
@@ -223,7 +226,7 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.shows(".filters", f("Exhausted %d", mail.Exhausted), f("Retrying %d", mail.Retrying), f("Skipped %d", mail.Skipped))
 
 	b.open("/events?exhausted=true")
-	for _, n := range []int{own.Exhausted, own.Retrying, 3 * orderEvents} {
+	for _, n := range []int{own.Exhausted, own.Retrying, orderEvents} {
 		b.shows("main a", f("%d events", n))
 	}
 	b.rowsAre(own.Exhausted)
@@ -240,17 +243,24 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.shows(".pane", f("Retrying 0 Exhausted %d", orderEvents))
 
 	b.open("/find?id=A-1")
-	b.sees(f("%d records: %d exhausted.", orderEvents, orderEvents))
+	b.sees(f("%d records: %d exhausted", 4*orderEvents, 2*orderEvents))
 	b.shows(".tree tr", "endpoint acme", "It is disabled.", "waiting")
 	b.open("/events/" + k.order)
-	b.sees("It is retrying at search.")
-	b.sees("It is waiting at archive, which is paused.")
+	b.sees("It is retrying at search-on-orders.")
+	b.sees("It is waiting at archive-on-orders.")
 	b.sees("It is waiting at webhook endpoint acme, which is disabled.")
 	b.gone("No action is needed")
 	b.gone("hook_")
 	if !eval[bool](b, `!!document.querySelector('.verdict > .is-dead')`) {
 		t.Error("the event is marked as handled, although it is exhausted at a tap")
 	}
+
+	b.open("/events?consumer=audit-on-orders")
+	b.rowsAre(orderEvents)
+	b.open("/events/" + taps.CopyID(uuid.MustParse(k.order), "audit-on-orders").String())
+	b.sees("Copied from the original")
+	b.shows(".tree tr", "orders", "handled")
+	b.gone("webhook-router")
 
 	prints(f("Events: %d pending, 0 in flight, %d blocked, %d retrying, %d exhausted, %d skipped.", all.Pending, all.Blocked, all.Retrying, all.Exhausted, all.Skipped), "overview")
 	prints("account/retrying is blocked in ledger", "overview")

@@ -78,7 +78,7 @@ func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
 	defer close(release)
 	hangs := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil })
 	hangs.Timeout = 50 * time.Millisecond
-	hangs.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	hangs.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	subs := []mesh.Subscription{hangs, mesh.Tap("zip", mesh.Handle(mesh.RawRoute("mail", "invoice.requested"), succeed))}
 	for i := range 24 {
 		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("shop", i), mesh.AnyType), succeed))
@@ -90,7 +90,7 @@ func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
 	b := newTab(t, serve(t, env).base, screen{width: 1440, height: 600})
 	b.open("/subscriptions")
 	b.press("zip") // the last row, below the fold
-	b.sees("This tap has no handler for receipt.requested from mail")
+	b.sees("zip-on-mail")
 	b.await("the detail's title in the window", func() bool {
 		return eval[bool](b, `((r) => r.top >= 0 && r.bottom <= innerHeight)(document.querySelector('.pane h2').getBoundingClientRect())`)
 	})

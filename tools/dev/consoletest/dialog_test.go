@@ -24,7 +24,7 @@ func blockedReceipts(t *testing.T) (*server, []outbox.Written) {
 	mail := new(mailServer)
 	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), mail.send)
 	sub.Ordered = true
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(sub)
 	written := env.Write(receipt(1, 5), receipt(2, 5))
 	env.AwaitCount(outbox.StatusFailed, 2)

@@ -30,9 +30,9 @@ func TestSkipAllDropsAnImportBehindABacklog(t *testing.T) {
 		publishOrder(t, env, "bad")
 	}
 	env.Relay(outbox.RelayConfig{})
-	env.AwaitCount(outbox.StatusDispatching, 2)
+	env.AwaitCount(outbox.StatusDispatching, 2+2) // with the tap's copies
 	b := newTab(t, serve(t, env).base, desk)
-	b.open("/events?state=waiting&writtenFrom=" + url.QueryEscape(since))
+	b.open("/events?state=waiting&consumer=loyalty&writtenFrom=" + url.QueryEscape(since))
 	b.sees("7 more are waiting, but not listed.")
 	b.press("Skip all…")
 	b.sees("may still reach the tap stats")
@@ -40,10 +40,10 @@ func TestSkipAllDropsAnImportBehindABacklog(t *testing.T) {
 	b.giveReason("a bad import" + kb.Tab + "skip 7")
 	b.confirm("Skip 7")
 	env.AwaitCount(outbox.StatusSkipped, 7)
-	b.open("/events?state=waiting&tenant=good")
+	b.open("/events?state=waiting&consumer=loyalty&tenant=good")
 	b.rowsAre(5)
 	b.open("/events?state=waiting&consumer=stats")
-	b.sees("stats is a tap, and has no list of events.")
+	b.sees("The events of stats are addressed to stats-on-loyalty.")
 }
 
 func TestSkipOfOnePublishedEventWarnsThatARebuildRunsIt(t *testing.T) {

@@ -65,6 +65,7 @@ func TestPausedJobSkipsNothingMore(t *testing.T) {
 		err := env.Pool.QueryRow(t.Context(), `select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'transactionid')`).Scan(&waits)
 		return err == nil && waits
 	})
+	b.sees("Skipping 3 events") // until then, only the button that pauses the page matches
 	b.press("Pause")
 	b.sees("0 of 3, pausing")
 	if err := tx.Rollback(t.Context()); err != nil {

@@ -65,7 +65,7 @@ func TestConsoleWorksWhileNATSIsDown(t *testing.T) {
 	b.sees("postgres.version")
 	b.press("Failures")
 	b.sees("Service unavailable")
-	b.sees("Failures in taps")
+	b.sees("Failures in webhook endpoints")
 	b.open("/events/" + id)
 	b.sees("receipt-2")
 	b.sees("Service unavailable")

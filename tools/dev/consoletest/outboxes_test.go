@@ -23,11 +23,7 @@ func twoOutboxes(t *testing.T) (shop, billing *server) {
 	t.Helper()
 	start := func(name string, env *meshtest.Env) *server {
 		env.Relay(outbox.RelayConfig{})
-		// A test's database is a copy. A server that starts first announces the template's source id.
-		meshtest.Await(t, "the relay to give the outbox its source id", func() bool {
-			var own bool
-			return env.Pool.QueryRow(t.Context(), `select home = mesh.home() from mesh.meta`).Scan(&own) == nil && own
-		})
+		env.AwaitSource()
 		return serve(t, env, func(c *admin.Config) { c.OutboxName = name })
 	}
 	shop = start("shop", meshtest.New(t))

@@ -129,7 +129,7 @@ func TestCountsLeadToTheirLists(t *testing.T) {
 	b.shows(".flow", "Waiting 13", "Running 1", "pdf 2 1 0")
 	b.clickCounts("/", 12)
 	b.clickCounts("/subscriptions", 13)
-	b.clickCounts("/subscriptions/mail?show=taps", 5)
+	b.clickCounts("/subscriptions/mail?q=nothing", 5)
 	b.clickCounts("/topics/order.placed", 2)
 
 	for address, n := range map[string]int{"status=dispatched": 6, "status=failed": 3, "exhausted=true": 2, "exhausted=false": 1} {

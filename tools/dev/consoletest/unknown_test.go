@@ -4,14 +4,15 @@ package consoletest
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -47,16 +48,30 @@ func (c slowListsConn) Write(data []byte) (int, error) {
 func TestFailuresThatCannotBeReadAreNotZero(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	e, err := serve(t, env).admin.Service.Endpoints.Create(t.Context(), endpoints.Endpoint{
-		Name: "acme", Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: "https://example.com", Secrets: []webhook.Secret{{Value: "a long secret"}}},
-	}, "test")
+	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnprocessableEntity) }))
+	t.Cleanup(partner.Close)
+	s := serve(t, env)
+	api, err := client.New(client.Config{URL: s.base})
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuse := func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("answered 422")) }
-	startService(t, env, "hooks", mesh.Tap(endpoints.SubscriptionOf(e.ID), mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), refuse)))
+	e, err := api.CreateWebhookEndpoint(t.Context(), client.WebhookEndpointInput{
+		Name: "acme", Url: partner.URL, Consumers: []string{"orders"}, Secret: "a long secret", RetryClientErrors: new(false),
+	}, client.CreateWebhookEndpointParams{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Run("endpoints", runner.Run)
 	env.Relay(outbox.RelayConfig{})
-	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	env.Write(meshtest.Event("orders"))
+	meshtest.Await(t, "the dead letter", func() bool {
+		depths, _ := s.admin.Service.Mesh.DeadLetterDepths(t.Context())
+		return depths[e.Subscription] == 1
+	})
 
 	slow := slowLists{server: env.NC.Opts.InProcessServer}
 	if _, err := env.NC.Subscribe(unansweredRequest+">", func(*nats.Msg) {}); err != nil {

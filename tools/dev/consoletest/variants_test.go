@@ -104,12 +104,12 @@ func TestVariantOfATapIsReplayedAlone(t *testing.T) {
 	tap := mesh.Tap("ledger", mesh.Handle(mesh.RawRoute("payouts", "payout.send"), bank.send))
 	env.Handle(mesh.Handle(mesh.RawRoute("payouts", "payout.send"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }), tap)
 	s := serve(t, env)
-	meshtest.Await(t, "the tap to exist", func() bool { return s.admin.Service.Failures.IsTap("ledger") })
 	writePayouts(env)
 	meshtest.Await(t, "17 dead letters", func() bool {
 		depths, err := s.admin.Service.Mesh.DeadLetterDepths(t.Context())
 		return err == nil && depths["ledger"] == 17
 	})
+	env.AwaitCount("failed", 17)
 
 	b := newTab(t, s.base, desk)
 	b.open("/dead-letters?errorText=Status+422")

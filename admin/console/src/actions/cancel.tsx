@@ -47,7 +47,7 @@ export function CancelButtons({ run, name = runName(run), of, after }: { run: Ru
   return (
     <>
       <ActButton icon="replay" permission="outbox:event:skip" of={of} onClick={() => cancelRun(run, name, false, after)}>Cancel and retry…</ActButton>
-      {!run.tap && <ActButton icon="skip" permission="outbox:event:skip" of={of} onClick={() => cancelRun(run, name, true, after)}>Cancel and skip…</ActButton>}
+      <ActButton icon="skip" permission="outbox:event:skip" of={of} onClick={() => cancelRun(run, name, true, after)}>Cancel and skip…</ActButton>
     </>
   );
 }

@@ -15,7 +15,7 @@ import { Icon, Sign } from '../parts/icon';
 import { Headers, Payload } from '../parts/json';
 import { displayName } from '../parts/names';
 import { Failed, Loading } from '../parts/states';
-import { useSubscriptions } from '../parts/subscriptions';
+import { endpointOf, useSubscriptions } from '../parts/subscriptions';
 import { go, link } from '../router';
 import { me, may } from '../session';
 import { clock, exactClock, span } from '../time';
@@ -44,7 +44,7 @@ export function DeadLetterPage({ id }: { id: string }): JSX.Element {
 function Whole({ letter: d }: { letter: Letter }): JSX.Element {
   const leave = () => go(link('dead-letters'), 'replace');
   const sub = useSubscriptions(0).value?.find((s) => s.name === d.subscription);
-  const of = sub?.kind === 'tap' ? [] : [d.consumer];
+  const of = sub?.kind !== 'owner' && endpointOf(d.subscription) ? [] : [d.consumer];
   useKeys({ r: () => replayLetter(d, leave), s: () => discardLetter(d, leave), y: () => void copy(d.eventId, 'the event id') });
   return (
     <>

@@ -54,7 +54,7 @@ export function Failures(): JSX.Element {
       <Part live={live} what="the failures" rows={8}>{(answer) => (
         <>
           <Choose groups={all} whole={query.has('errorCode') ? undefined : wholeOf(answer)} />
-          <Freshness of={answer.freshness} what="Failures in taps and other outboxes" />
+          <Freshness of={answer.freshness} what="Failures in webhook endpoints and other outboxes" />
           <div class="cols cols-pane">
             <section class="sec" aria-labelledby="groups">
               <h2 class="vh" id="groups">Groups</h2>

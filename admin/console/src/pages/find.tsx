@@ -39,7 +39,7 @@ function All({ id }: { id: string }): JSX.Element {
   const found = live.value && recordsOf(live.value);
   const first = found?.[0];
   const whole = unanswered(live.value?.asked).length === 0; // a missing outbox may have more
-  const only = found?.find((r) => r.id === id) ?? (whole && found?.every((r) => r === first || (r.publishedId === first?.id && r.rank === 2)) ? first : undefined);
+  const only = found?.find((r) => r.id === id) ?? (whole && found?.every((r) => r === first || (r.copyOf === first?.id && r.rank === 2)) ? first : undefined);
   const also = live.value?.also;
   const to = also === undefined ? only?.to : whole && found?.length === 0 ? also.to : undefined;
   useEffect(() => {
@@ -129,7 +129,7 @@ function Records({ all }: { all: readonly Found[] }): JSX.Element {
     <section class="sec" aria-label="Records">
       <ul class="found">
         {(whole ? all : all.slice(0, mostAtFirst)).map((r) => (
-          <li key={r.id} class={all.some((p) => p.id === r.publishedId) ? 'is-copy' : ''}><Sign shape={r.shape} label={r.status} /><a href={r.to}><b>{r.name}</b> <OutboxTag name={r.outbox} /></a><span class="dim clip">{r.text}</span><span class="dim">{r.status}</span><span class="faint num"><Ago at={r.at} /></span></li>
+          <li key={r.id} class={all.some((p) => p.id === r.copyOf) ? 'is-copy' : ''}><Sign shape={r.shape} label={r.status} /><a href={r.to}><b>{r.name}</b> <OutboxTag name={r.outbox} /></a><span class="dim clip">{r.text}</span><span class="dim">{r.status}</span><span class="faint num"><Ago at={r.at} /></span></li>
         ))}
       </ul>
       {!whole && all.length > mostAtFirst && <p class="pager"><button class="link" type="button" onClick={() => setWhole(true)}>Show all {all.length}</button></p>}

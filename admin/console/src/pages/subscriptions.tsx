@@ -74,7 +74,7 @@ function verdicts(rows: readonly Row[]): string {
   return `${list(said)}. ${well > 0 ? `${number(well)} healthy.` : ''}`;
 }
 
-const tests: Record<string, (r: Row) => boolean> = { trouble: inTrouble, paused: (r) => r.sub.paused, taps: (r) => r.sub.kind === 'tap' };
+const tests: Record<string, (r: Row) => boolean> = { trouble: inTrouble, paused: (r) => r.sub.paused };
 const step = 50;
 
 /** Trouble first, and of very many only the first ones: the rest is found by name. */
@@ -97,7 +97,7 @@ function List({ rows: all, services, open }: { rows: readonly Row[]; services: S
       <div class="filters filters-find" role="search">
         <Segments label="Show" choices={[
           { word: <>All {count1('')}</>, query: { show: undefined } }, { word: <>Unhealthy {count1('trouble')}</>, query: { show: 'trouble' } },
-          { word: <>Paused {count1('paused')}</>, query: { show: 'paused' } }, { word: <>Taps {count1('taps')}</>, query: { show: 'taps' } },
+          { word: <>Paused {count1('paused')}</>, query: { show: 'paused' } },
         ]} />
         <Search label="Name, service or type" />
         {service && <span class="chip"><span>Service {service}</span><button type="button" aria-label="Remove Service filter" onClick={() => refine({ service: undefined })}><Icon name="x" /></button></span>}

@@ -20,8 +20,8 @@ export interface Found {
   status: string;
   shape: Shape;
   at: string;
-  /** Of a copy: the id of its published event. */
-  publishedId: string;
+  /** Of a copy: the id of its published event, or of the original that a tap listens to. */
+  copyOf: string;
   /** 0 is in trouble, 1 goes on, 2 has ended. */
   rank: number;
 }
@@ -31,7 +31,7 @@ const looks: Record<string, [Shape, number]> = {
   failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['pending', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], replaced: ['skipped', 2], compensated: ['skipped', 2],
 };
 
-/** The records of a trace, each once, those in trouble first. Copies follow their published event. */
+/** The records of a trace, each once, those in trouble first. Copies follow their original. */
 export function recordsOf(trace: Trace): Found[] {
   const found: Found[] = [];
   for (const i of trace.items) {
@@ -48,22 +48,23 @@ export function recordsOf(trace: Trace): Found[] {
     const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? `${said('aggregateType')} ${said('aggregateId')}`;
     const outbox = said('outbox') || undefined;
     if (i.details?.['flow']) {
-      found.push({ id, page, outbox, to: link('flows', id, { outbox }), name: said('name'), text: `flow for ${of}${said('step') && `, at ${said('step')}`}`, status, shape, at: i.at, rank, publishedId: '' });
+      found.push({ id, page, outbox, to: link('flows', id, { outbox }), name: said('name'), text: `flow for ${of}${said('step') && `, at ${said('step')}`}`, status, shape, at: i.at, rank, copyOf: '' });
       continue;
     }
     if (i.details?.['published']) {
-      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${inStateWords(postponed ? said('subscribers').replace('retrying', status) : said('subscribers'))}`, status: status === 'taps only' ? 'delivered' : stateWord(status), shape, at: i.at, rank, publishedId: '' });
+      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${inStateWords(postponed ? said('subscribers').replace('retrying', status) : said('subscribers'))}`, status: status === 'taps only' ? 'delivered' : stateWord(status), shape, at: i.at, rank, copyOf: '' });
       continue;
     }
     found.push({
       id, page, outbox, to: link(status === 'scheduled' ? 'scheduled' : page, id, { outbox }), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer') || 'subscribers'}`,
-      status: i.kind === 'saga' ? sagaWord(status) : stateWord(status), shape, at: i.at, rank, publishedId: said('publishedId'),
+      status: i.kind === 'saga' ? sagaWord(status) : stateWord(status), shape, at: i.at, rank, copyOf: said('publishedId') || said('originalId'),
     });
   }
   found.sort((a, b) => a.rank - b.rank || Date.parse(b.at) - Date.parse(a.at));
   const ids = new Set(found.map((r) => r.id));
-  const copies = Map.groupBy(found, (r) => r.publishedId);
-  return found.filter((r) => !ids.has(r.publishedId)).flatMap((r) => [r, ...(copies.get(r.id) ?? [])]);
+  const copies = Map.groupBy(found, (r) => r.copyOf);
+  const withCopies = (r: Found): Found[] => [r, ...(copies.get(r.id) ?? []).flatMap(withCopies)];
+  return found.filter((r) => !ids.has(r.copyOf)).flatMap(withCopies);
 }
 
 /** All that has to do with an id, in all outboxes, and what else has that id. */

@@ -11,7 +11,7 @@ export function seesOnlyOwnEvents(): boolean {
   return !may('outbox:event:view') && maySome('outbox:event:view');
 }
 
-/** The subscribers that a permission must name to reach a group's dead letters. A team sees no group of a tap. */
+/** The subscribers that a permission must name to reach a group's dead letters. A team sees no group of a webhook endpoint. */
 export function scopeOfGroup({ handler, consumer }: Pick<Schemas['FailureGroup'], 'handler' | 'consumer'>): readonly string[] {
   return seesOnlyOwnEvents() || handler === consumer ? [consumer] : [];
 }

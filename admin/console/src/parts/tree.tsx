@@ -56,24 +56,25 @@ async function explained(steps: Step[], signal: AbortSignal): Promise<Step[]> {
   return all.map((s) => (s.kind === 'request' && isOpen(s) && traces.includes(s.traceId) && onlyRuns(s) ? { ...s, state: 'running' } : s));
 }
 
-/** Shows where events still wait at a tap or a webhook endpoint, which only the timeline knows. Keep it like withWaits of the command line. */
+/** Shows where events still wait at a webhook endpoint, which only the timeline knows. Keep it like withWaits of the command line. */
 function withWaits(steps: readonly Step[], trace: Trace | undefined): Step[] {
   const waits = Map.groupBy(trace?.items.filter((i) => i.details?.['waitsFor']) ?? [], (i) => i.eventId);
   const waitsAt = (s: Step) => (s.kind === 'handler' && !s.tap ? (waits.get(s.recordId) ?? []) : []);
   const traces = new Set(steps.filter((s) => waitsAt(s).length > 0).map((s) => s.traceId));
   return steps.flatMap((s): Step[] => {
-    const taps = waitsAt(s).map(({ subscription = '', details = {} }): Step => ({
+    const queued = waitsAt(s).map(({ subscription = '', details = {} }): Step => ({
       id: `${s.recordId ?? ''}/${subscription}`, parent: s.parent ?? '', depth: s.depth, kind: 'handler', traceId: s.traceId, tap: true, state: 'pending',
       name: String(details['waitsFor']).replace(/^webhook /, ''), note: `It ${String(details['why'])}.`,
     }));
-    const looksDone = s.kind === 'request' ? traces.has(s.traceId) && ['', 'scheduled', 'handled', 'skipped'].includes(s.state ?? '') : taps.length > 0 && s.state === 'taps only';
-    return [...taps.filter((tap) => !steps.some((known) => known.id === tap.id)), looksDone ? { ...s, state: 'pending' } : s];
+    const looksDone = s.kind === 'request' ? traces.has(s.traceId) && ['', 'scheduled', 'handled', 'skipped'].includes(s.state ?? '') : queued.length > 0 && s.state === 'taps only';
+    return [...queued.filter((step) => !steps.some((known) => known.id === step.id)), looksDone ? { ...s, state: 'pending' } : s];
   });
 }
 
 /** The tree on a record's page, which appears only if it has more than that record. */
 export function Tree({ id, traceId, trace }: { id: string; traceId?: string | undefined; trace?: Trace | undefined }): JSX.Element | null {
-  return <Requests live={useTree(id, traceId)} least={traceId ? 2 : 0} trace={trace} />;
+  const hasCopy = trace?.items.some((i) => i.details?.['originalId']) ?? false; // a tap's copy is a record too
+  return <Requests live={useTree(id, traceId)} least={traceId && !hasCopy ? 2 : 0} trace={trace} />;
 }
 
 /** The requests in which an id occurs: their events, the handlers, and the events that those wrote. */
@@ -160,7 +161,7 @@ function Name({ of: step }: { of: Step }): JSX.Element {
   const to = linkOf(step);
   if (step.kind === 'missing') return <a class="dim" href={to}>Cause not found</a>;
   if (step.kind === 'handler' && step.name === topicsConsumer) return <a href={to}>webhook endpoints</a>;
-  if (step.kind === 'handler') return <><span class="faint">{step.name?.startsWith('endpoint ') ? 'webhook' : step.tap ? 'tap' : 'handler'}</span> {to ? <a href={to}>{step.name}</a> : step.name}</>;
+  if (step.kind === 'handler') return <><span class="faint">{step.name?.startsWith('endpoint ') || step.name?.startsWith('hook_') ? 'webhook' : step.tap ? 'tap' : 'handler'}</span> {to ? <a href={to}>{step.name}</a> : step.name}</>;
   return <>{step.ofCommand && <span class="faint">command </span>}<a href={to}><b>{step.name}</b></a> <span class="dim">for {step.aggregateType} {step.aggregateId}</span> <OutboxTag name={step.outbox} /></>;
 }
 

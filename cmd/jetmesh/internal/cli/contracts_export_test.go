@@ -43,8 +43,10 @@ func readsAs[T any](consumer, eventType string) mesh.Subscription {
 
 // describedMesh publishes order.placed, which two services read, and has a reader of order.audited.
 func describedMesh(t *testing.T) *operatedMesh {
-	o := operated(t, func(cfg *admin.Config) { cfg.OutboxName = "shop" })
-	o.Relay(outbox.RelayConfig{})
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitSource()
+	o := operatedOn(t, env, func(cfg *admin.Config) { cfg.OutboxName = "shop" })
 	o.Handle(readsAs[exportedCents]("loyalty", "order.placed"), readsAs[exportedTree]("mail", "order.placed"), readsAs[exportedTree]("audit", "order.audited"))
 	if _, err := o.Pool.Exec(t.Context(), `select mesh.publish('order.placed', 'order', 'O-1', '{}')`); err != nil {
 		t.Fatal(err)

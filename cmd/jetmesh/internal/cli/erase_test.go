@@ -16,11 +16,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/hookstream"
@@ -37,7 +39,7 @@ import (
 var notReached = map[string]string{"MESH_AUDIT": "reasons in the audit log", "mesh.saga_step": "requests, results and errors of sagas"}
 
 // withoutContent are the stores that the test cannot get a marker into. They are searched like all others.
-var withoutContent = []string{"mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.binding", "mesh.chart_mark", "mesh.chart_minute", "mesh.flow_dropped", "mesh.inbox", "mesh.mark", "mesh.meta", "mesh.saga", "mesh.saga_relay",
+var withoutContent = []string{"mesh.tap", "mesh.topic", "mesh.topic_subscriber", "mesh.admin_backup", "mesh.barrier", "mesh.binding", "mesh.chart_mark", "mesh.chart_minute", "mesh.flow_dropped", "mesh.inbox", "mesh.mark", "mesh.meta", "mesh.saga", "mesh.saga_relay",
 	"mesh.contract", "mesh.process_error", "mesh.read_model", "mesh.schema_version", "mesh.schema_addition", "MESH_COMMANDS", "MESH_OUTCOMES", "KV_mesh-floors", "KV_mesh-webhooks"}
 
 // TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.
@@ -116,15 +118,16 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		for _, subject := range []string{m.Names.AttemptSubject("partner"), hookstream.Of(m.Names).FailureSubject("partner"), m.Names.NotificationSubject("ops")} {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))
 		}
-		meshtest.Await(t, "the tap to fail", func() bool { r, _, _ := m.Record(ctx, "archive", w[2].Row.ID); return r != nil })
+		copied := taps.CopyID(uuid.MustParse(w[2].Row.ID), "archive-on-mail").String()
+		meshtest.Await(t, "the tap to fail", func() bool { r, _, _ := m.Record(ctx, "archive", copied); return r != nil })
 	}
 	must(m.JetStream().CreateConsumer(ctx, m.Names.OutcomesStream(), jetstream.ConsumerConfig{ // as that outbox's relay does
 		Durable: m.Names.OutcomesDurable("other-outbox"), FilterSubject: m.Names.OutcomeSubject("other-outbox"), AckPolicy: jetstream.AckExplicitPolicy,
 	}))
 	foreign := mesh.Event{ID: "e1", Source: "other-outbox", Consumer: "crm", Type: "t", AggregateType: "customer", AggregateID: "42", Payload: []byte(`"foreign"`)}
 	must(nil, relay.NC.PublishMsg(foreign.Message("mesh.events.crm.t", "e1")))
-	o.AwaitCount(outbox.StatusDispatched, 4)
-	o.AwaitCount(outbox.StatusFailed, 4)
+	o.AwaitCount(outbox.StatusDispatched, 8)
+	o.AwaitCount(outbox.StatusFailed, 8)
 	meshtest.Await(t, "four dead letters", func() bool {
 		s, err := m.Open(ctx, m.Names.DeadStream())
 		return err == nil && s.CachedInfo().State.Msgs == 4 && !slices.Contains(readStores(o).with("private-"), "MESH_OUTCOMES")
@@ -166,7 +169,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		end $$;
 		create trigger replay after delete on mesh.scheduled for each row execute function replay()`))
 	o.expect(6, "incomplete", "replayed or purged", "erase customer 42 --yes --skip-unfinished")
-	t.Log(o.expect(exitOK, "tap archive", "", "erase customer 42 --yes --skip-unfinished"))
+	t.Log(o.expect(exitOK, "archive", "", "erase customer 42 --yes --skip-unfinished"))
 	manual, err := os.ReadFile("../../../../docs/operating/erasure.md")
 	must(nil, err)
 	_, listed, _ := strings.Cut(string(manual), "**Not reached**")
@@ -261,6 +264,7 @@ func TestEraseWaitsForAHandover(t *testing.T) {
 	m, _ := env.Handle(mesh.Tap("archive", owner))
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
+	env.AwaitCount(outbox.StatusDispatched, 2) // with the tap's copy
 	stopRelay()
 	eraser := admin.Eraser{DB: env.Pool, Mesh: m, DryRun: true}
 	meshtest.Await(t, "nothing to be unfinished without an owner", func() bool {

@@ -64,7 +64,7 @@ func TestOneCommandDropsAnImportBehindABacklog(t *testing.T) {
 		}
 	}
 	var skipped, wrong int
-	err := o.Pool.QueryRow(t.Context(), `select count(*), count(*) filter (where aggregate_id not like 'bad-%') from mesh.outbox where status = 'skipped'`).Scan(&skipped, &wrong)
+	err := o.Pool.QueryRow(t.Context(), `select count(*), count(*) filter (where aggregate_id not like 'bad-%') from mesh.outbox where consumer = 'sms' and status = 'skipped'`).Scan(&skipped, &wrong)
 	if err != nil || skipped != bad || wrong > 0 {
 		t.Errorf("%d events were skipped, %d of them good ones; want the %d bad ones: %v", skipped, wrong, bad, err)
 	}
@@ -73,7 +73,7 @@ func TestOneCommandDropsAnImportBehindABacklog(t *testing.T) {
 		t.Errorf("--until must list only the earlier events:\n%s", out)
 	}
 	o.expect(exitOK, "good-30", "", "events ls --all --since "+since) // a script that polls sees late copies
-	o.expect(exitOK, "", "stats is a tap", "events ls --subscriber stats --status waiting")
+	o.await("stats-on-sms", "events ls --subscriber stats")
 }
 
 func TestTraceFindsAMemberByMailAddressAndLeavesOutTheImport(t *testing.T) {

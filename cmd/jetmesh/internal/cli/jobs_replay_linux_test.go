@@ -21,10 +21,7 @@ func TestJobsReplayTakesBackASkipInAnotherOutbox(t *testing.T) {
 	t.Parallel()
 	start := func(name string, env *meshtest.Env) *operatedMesh {
 		env.Relay(outbox.RelayConfig{})
-		meshtest.Await(t, "the outbox's source id", func() bool {
-			var own bool
-			return env.Pool.QueryRow(t.Context(), `select home = mesh.home() from mesh.meta`).Scan(&own) == nil && own
-		})
+		env.AwaitSource()
 		return operatedOn(t, env, func(cfg *admin.Config) { cfg.OutboxName = name })
 	}
 	billing := start("billing", meshtest.New(t))

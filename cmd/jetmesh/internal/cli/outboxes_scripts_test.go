@@ -160,9 +160,7 @@ func TestDeadLettersOfOneOutbox(t *testing.T) {
 	t.Parallel()
 	start := func(name string, env *meshtest.Env) *operatedMesh {
 		env.Relay(outbox.RelayConfig{})
-		meshtest.Await(t, "the relay to give the outbox its source id", func() (own bool) {
-			return env.Pool.QueryRow(t.Context(), `select home = mesh.home() from mesh.meta`).Scan(&own) == nil && own
-		})
+		env.AwaitSource()
 		return operatedOn(t, env, func(cfg *admin.Config) { cfg.OutboxName = name })
 	}
 	billing := start("billing", meshtest.New(t))

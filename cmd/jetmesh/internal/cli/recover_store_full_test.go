@@ -45,6 +45,7 @@ func TestRecoverRepairsALostStore(t *testing.T) {
 	id, got := m.endpoint("acme")
 	_, stopRelay := m.Relay(outbox.RelayConfig{})
 	waiting := m.AwaitStatus(m.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
+	m.AwaitCount(outbox.StatusDispatching, 1) // the router's copy
 	stopRelay()
 	m.loseStore()
 	if code, out, errs := runCommand(t, "recover", "--dry-run"); code != exitOK {

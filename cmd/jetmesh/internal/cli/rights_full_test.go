@@ -135,7 +135,7 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 				must(outbox.DefaultSchema.MigrateDown(ctx, owner, 21, true))
 			}
 			d.Exec(`grant usage on schema mesh to relay; grant select, insert, update, delete on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
-			later := regexp.MustCompile(`topic|flow|read_model|recurring|contract|process_error|^mark$|binding`)
+			later := regexp.MustCompile(`topic|flow|read_model|recurring|contract|process_error|^mark$|binding|^tap$`)
 			for kind, user := range users {
 				for _, g := range pgrights.Grants(kind) {
 					if upgraded && g.On != "schema" && !strings.HasPrefix(g.On, "all ") {

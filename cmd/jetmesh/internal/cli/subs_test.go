@@ -11,10 +11,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -33,7 +31,7 @@ func TestSubsCommands(t *testing.T) {
 
 	m, stop := env.Handle(
 		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
-		mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("no") })),
+		mesh.Handle(mesh.RawRoute("hooks", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("no") }),
 	)
 	publish := func(consumer string) {
 		t.Helper()
@@ -49,20 +47,21 @@ func TestSubsCommands(t *testing.T) {
 		return err == nil && len(list) == 2 && list[0].Durable != nil && list[1].Durable != nil
 	})
 	publish("orders")
-	meshtest.Await(t, "the owner to settle and the tap to fail", func() bool {
+	publish("hooks")
+	meshtest.Await(t, "orders to settle and hooks to fail", func() bool {
 		s, err := m.Subscription(t.Context(), "orders")
-		tap, tapErr := m.Subscription(t.Context(), "hooks")
-		return errors.Join(err, tapErr) == nil && s.Durable.AckFloor == 1 && s.Durable.Waiting > 0 && tap.Durable.AckPending == 1
+		hooks, hooksErr := m.Subscription(t.Context(), "hooks")
+		return errors.Join(err, hooksErr) == nil && s.Durable.AckFloor == 1 && s.Durable.Waiting > 0 && hooks.Durable.AckPending == 1
 	})
 
 	table := strings.Join(strings.Fields(o.Expect(exitOK, "", "", "subs", "ls")), " ")
-	for _, line := range []string{"NAME KIND CONSUMERS LAG ACK PENDING FLOOR OLDEST GAP STATE", "hooks tap orders 1 1 0 - ", "orders owner orders 0 0 1 - consumed"} {
+	for _, line := range []string{"NAME KIND CONSUMERS LAG ACK PENDING FLOOR STATE", "hooks owner hooks 1 1 0 ", "orders owner orders 0 0 1 consumed"} {
 		if !strings.Contains(table, line) {
 			t.Errorf("table %q lacks %q", table, line)
 		}
 	}
-	if s := o.State("hooks"); s.Kind != mesh.KindTap || s.Durable == nil || s.Durable.Name != "tap_hooks" || s.Durable.AckPending != 1 || s.Floor == nil {
-		t.Errorf("want a tap with the durable tap_hooks, 1 unacked message and a checkpoint, got %+v", s)
+	if s := o.State("hooks"); s.Kind != mesh.KindOwner || s.Durable == nil || s.Durable.Name != "own_hooks" || s.Durable.AckPending != 1 || s.Floor == nil {
+		t.Errorf("want the durable own_hooks, 1 unacked message and a checkpoint, got %+v", s)
 	}
 	o.Expect(exitOK, "answered    up to message 1", "", "subs", "show", "orders")
 	if _, err := m.PauseSubscription(t.Context(), "hooks", time.Now().Add(time.Hour)); err != nil {
@@ -119,8 +118,7 @@ func TestSubsCommands(t *testing.T) {
 	o.Expect(exitUsage, "", "JETMESH_NATS_URL", "subs", "rm", "orders")
 }
 
-// What was trimmed before a tap had it comes back from the outbox, to the tap alone.
-func TestSubsRefillFillsAGap(t *testing.T) {
+func TestSubsResendGivesATapThePast(t *testing.T) {
 	t.Parallel()
 	server, nc := natstest.Start(t)
 	pool := pgtest.Pool(t, meshtest.Migrate)
@@ -131,49 +129,33 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 	count := func(n *atomic.Int64) mesh.Handler {
 		return func(context.Context, mesh.Delivery[[]byte]) error { n.Add(1); return nil }
 	}
-	hooks := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&tap)))
-	m, stop := env.Handle(hooks)
-	meshtest.Await(t, "the tap", func() bool { _, err := m.Subscription(t.Context(), "hooks"); return err == nil })
-	stop()
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&owner)))
 	for range 3 {
 		env.Write(meshtest.Event("orders"))
 	}
 	env.AwaitCount(outbox.StatusDispatched, 3)
-	if err := meshaccess.Engine(m).Registry.NoteTrim(t.Context(), 4, "orders"); err != nil {
+	must(env.Pool.Exec(t.Context(), `update mesh.outbox set published_at = published_at - interval '1 minute'`))(t) // beyond the allowance for clocks
+	hooks := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&tap)))
+	hooks.Start.New = true
+	m, _ := env.Handle(hooks)
+	if err := m.WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	stream, err := m.JetStream().Stream(t.Context(), m.Names.EventsStream())
-	if err == nil {
-		err = stream.Purge(t.Context(), jetstream.WithPurgeSubject(m.Names.ConsumerFilter("orders")))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	env.Handle(hooks)
 
-	o.Expect(exitOK, "3 messages of orders", "", "subs", "show", "hooks")
-	gap := o.State("hooks").Floor.Gaps[0]
-	if list := o.Expect(exitOK, "hooks", "", "subs", "ls"); !strings.Contains(list, gap.Since.UTC().Format(time.RFC3339)) {
-		t.Errorf("the list %q does not show the gap", list)
-	}
-	from, to := gap.Since.Format(time.RFC3339), gap.Until.Add(time.Second).Format(time.RFC3339)
+	const from = "1h"
 	o.Expect(exitUsage, "", "Give --subscriber and --from", "subs", "resend", "hooks")
 	o.Expect(exitUsage, "", "RFC 3339", "subs", "resend", "hooks", "--subscriber", "orders", "--from", "yesterday")
-	o.Expect(exitFailure, "", "takes the events of orders, not of stock", "subs", "resend", "hooks", "--subscriber", "stock", "--from", from)
+	o.Expect(exitFailure, "", "takes the events of hooks-on-orders, not of stock", "subs", "resend", "hooks", "--subscriber", "stock", "--from", from)
 	if out := o.Expect(exitFailure, "", "add --owner", "subs", "resend", "orders", "--subscriber", "orders", "--from", from); out != "" {
-		t.Errorf("of what was refused it tells %q", out)
+		t.Errorf("a refused command printed %q", out)
 	}
-	o.Expect(exitFailure, "", "the span is empty", "subs", "resend", "hooks", "--subscriber", "orders", "--from", to, "--to", from)
-	o.Expect(exitOK, "3 events sent to hooks, 0 were already there, 0 no longer have", "", "subs", "resend", "hooks", "--subscriber", "orders", "--from", from, "--to", to)
-	o.Expect(exitOK, "0 events sent to hooks, 3 were already there, 0 no longer have", "", "subs", "resend", "hooks", "--subscriber", "orders", "--from", from)
-	meshtest.Await(t, "the tap to have them all", func() bool { return tap.Load() == 3 })
-	if n := owner.Load(); n != 3 {
-		t.Errorf("the owner handled %d events, want 3", n)
+	o.Expect(exitFailure, "", "the span is empty", "subs", "resend", "hooks", "--subscriber", "orders", "--from", from, "--to", "2h")
+	o.Expect(exitOK, "3 events sent to hooks, 0 were already there, 0 no longer have", "", "subs", "resend", "hooks", "--subscriber", "orders", "--from", from)
+	env.AwaitCount(outbox.StatusDispatched, 6)
+	if tap.Load() != 3 || owner.Load() != 3 {
+		t.Errorf("the tap handled %d events and the owner %d, want 3 each", tap.Load(), owner.Load())
 	}
 	o.Expect(exitOK, "3 events sent to orders, 0 were already there, 0 no longer have", "", "subs", "resend", "orders", "--subscriber", "orders", "--from", from, "--owner")
+	o.Expect(exitOK, "0 events sent to orders, 3 were already there, 0 no longer have", "", "subs", "resend", "orders", "--subscriber", "orders", "--from", from, "--owner")
 	meshtest.Await(t, "the owner to have them again", func() bool { return owner.Load() == 6 })
-	if g := o.State("hooks").Floor.Gaps[0]; g.RefilledAt.IsZero() || len(g.Open) > 0 {
-		t.Errorf("want a refilled gap, got %+v", g)
-	}
 }

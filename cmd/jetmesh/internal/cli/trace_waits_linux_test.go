@@ -32,5 +32,4 @@ func TestEventThatWaitsForADisabledEndpointDoesNotLookHandled(t *testing.T) {
 		return strings.Contains(shown, "endpoint acme waiting") && strings.Contains(shown, "it is disabled") && !strings.Contains(shown, "handled")
 	})
 	o.expect(exitOK, "pending at webhook endpoint acme, which is disabled", "", "trace "+id)
-	o.expect(exitOK, `"taps only"`, "", "trace --tree -o json "+id)
 }

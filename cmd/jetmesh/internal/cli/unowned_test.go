@@ -21,7 +21,7 @@ func TestCommandsSayThatNoOwnerHandledAnEvent(t *testing.T) {
 	o.AwaitStatus(id, outbox.StatusDispatched)
 	o.expect(exitOK, "only taps have received it", "", "events show "+id)
 	o.expect(exitOK, "no owner has handled it", "", "trace "+id)
-	if pages := answers[client.EventPage](o, exitOK, "events ls"); len(pages) != 1 || len(pages[0].Items) != 1 || !pages[0].Items[0].Unowned {
+	if pages := answers[client.EventPage](o, exitOK, "events ls --subscriber mail"); len(pages) != 1 || len(pages[0].Items) != 1 || !pages[0].Items[0].Unowned {
 		t.Errorf("want one unowned event, got %+v", pages)
 	}
 }

@@ -114,7 +114,7 @@ func TestRedeliverFindsAPublishersIDInAnotherOutbox(t *testing.T) {
 	published := billing.publishOrder("order.placed")
 	meshtest.Await(t, "the copy to be sent, and shop to know billing", func() bool {
 		_, _, errs := runCommand(t, "events", "skip", "--subscriber", "nobody", "--dry-run")
-		sent := must(billing.Pool.Exec(t.Context(), `select from mesh.outbox where status = 'dispatched'`))(t)
+		sent := must(billing.Pool.Exec(t.Context(), `select from mesh.outbox where published_at is not null`))(t)
 		return sent.RowsAffected() == 1 && strings.Contains(errs, "billing")
 	})
 	shop.expect(exitOK, "is queued", "is in outbox billing", "webhooks resend "+id+" "+published)

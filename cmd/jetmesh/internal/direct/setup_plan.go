@@ -32,12 +32,15 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 	if upgrade.From < upgrade.To {
 		say(c.out, "Store:   would upgrade the data in NATS from version %d to %d.", upgrade.From, upgrade.To)
 	}
-	unconverted, err := meshaccess.Engine(m).Topology.UnconvertedEndpoints(ctx)
+	unconverted, err := meshaccess.Engine(m).Topology.Unconverted(ctx)
 	if err != nil {
 		return err
 	}
-	if unconverted > 0 {
-		say(c.out, "Store:   would move the waiting events of %s to queues.", quantity.Of(unconverted, "webhook endpoint"))
+	if unconverted.Endpoints > 0 {
+		say(c.out, "Store:   would move the waiting events of %s to queues.", quantity.Of(unconverted.Endpoints, "webhook endpoint"))
+	}
+	if unconverted.Taps > 0 {
+		say(c.out, "Store:   would convert %s.", quantity.Phrase(unconverted.Taps, "tap or webhook router", "taps or webhook routers"))
 	}
 	if needsStop {
 		state, err := outbox.Schema(c.s.Schema).State(ctx, c.conn)

@@ -20,11 +20,13 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
 )
 
 func newSubs(s *settings.Settings) *cobra.Command {
@@ -71,14 +73,11 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 		case asJSON:
 			return settings.PrintJSON(out, all)
 		}
-		table := operate.NewTable(out, "NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE", "HEALTH")
+		table := operate.NewTable(out, "NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "STATE", "HEALTH")
 		for _, sub := range all {
-			lag, pending, floor, gap := "", "", "", time.Time{}
+			var lag, pending, floor string
 			if f := sub.Floor; f != nil {
 				floor = fmt.Sprint(f.Seq)
-				if g := oldestGap(f); g != nil {
-					gap = g.Since
-				}
 			}
 			if d := sub.Durable; d != nil {
 				lag = fmt.Sprint(d.Backlog())
@@ -86,7 +85,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 				floor = fmt.Sprint(d.AckFloor)
 			}
 			state := remote.WithHold(stateOf(sub.SubscriptionState), sub.Durable != nil && sub.Durable.HoldOnFailure)
-			table.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), lag, pending, floor, gap, state, operate.Health(&sub.Health))
+			table.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), lag, pending, floor, state, operate.Health(&sub.Health))
 		}
 		return table.Flush()
 	})
@@ -122,15 +121,6 @@ type subscriptionWithHealth struct {
 	Health client.SubscriptionHealth `json:"health"`
 }
 
-// oldestGap returns the first period of events that the subscription missed and that was not refilled, or nil.
-func oldestGap(f *mesh.Checkpoint) *mesh.Gap {
-	i := slices.IndexFunc(f.Gaps, func(g mesh.Gap) bool { return g.RefilledAt.IsZero() })
-	if i < 0 {
-		return nil
-	}
-	return &f.Gaps[i]
-}
-
 // stateOf describes a subscription's state in a few words.
 func stateOf(s mesh.SubscriptionState) string {
 	switch {
@@ -157,7 +147,7 @@ type subscriptionWithDetails struct {
 	BlockedKeys       []string                      `json:"blockedKeys,omitempty"` // without the held aggregates, as scripts expect
 	BlockedAggregates []client.BlockedAggregate     `json:"blockedAggregates,omitempty"`
 	Hung              []client.HungHandlers         `json:"hung,omitempty"`
-	PassedOver        []client.PassedOverType       `json:"passedOver,omitempty"`
+	ListensTo         []string                      `json:"listensTo,omitempty"`
 	Settings          []client.SubscriptionSettings `json:"settings,omitempty"`
 	SlotHolders       []client.TenantEvents         `json:"slotHolders,omitempty"`
 	Pace              *client.Pace                  `json:"pace,omitempty"`
@@ -182,10 +172,14 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 			}
 		}
 		related := []mesh.SubscriptionState{sub}
-		if subhealth.IsWebhooks(&sub) || sub.Kind == mesh.KindTap { // it depends on routers, other endpoints or a fair owner
+		if subhealth.IsWebhooks(&sub) { // it depends on routers and other endpoints
 			if related, err = m.Subscriptions(ctx); err != nil {
 				return err
 			}
+		}
+		sources, err := tappedBy(ctx, m, &sub)
+		if err != nil {
+			return err
 		}
 		view := &serviceView{facts: readHealth(ctx, s, cmd, m, related)}
 		view.readProcesses(ctx, m)
@@ -206,17 +200,17 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if asJSON {
 			return settings.PrintJSON(out, subscriptionWithDetails{
 				subscriptionWithHealth{sub, *described.Health}, subview.BlockedKeys(blocked, subview.MaxBlocked),
-				described.BlockedAggregates, described.Hung, described.PassedOver, described.Settings, described.SlotHolders, described.Pace,
+				described.BlockedAggregates, described.Hung, sources, described.Settings, described.SlotHolders, described.Pace,
 			})
 		}
 		t := operate.NewTable(out)
 		t.Label = names.Label
 		if !terminal {
-			printSubscription(t, out, sub, described.Health)
+			printSubscription(t, sub, sources, described.Health)
 			remote.ShowDetails(t, out, &described)
 			return t.Flush()
 		}
-		remote.ShowSubscriber(t, out, &described, stateOf(sub), view.byService)
+		remote.ShowSubscriber(t, &described, sources, stateOf(sub), view.byService)
 		showPosition(t, sub)
 		remote.ShowDetails(t, out, &described)
 		return cmp.Or(t.Flush(), view.hintAtEstimates(cmd))
@@ -224,10 +218,11 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 }
 
 // printSubscription is `subs show` in a pipe.
-func printSubscription(t *operate.Table, w io.Writer, sub mesh.SubscriptionState, health *client.SubscriptionHealth) {
+func printSubscription(t *operate.Table, sub mesh.SubscriptionState, sources []string, health *client.SubscriptionHealth) {
 	t.Field("name", sub.Name)
 	t.Field("kind", sub.Kind)
 	t.Field("consumers", strings.Join(sub.Consumers, ", "))
+	t.Field("listens to", strings.Join(sources, ", "))
 	t.Field("state", stateOf(sub))
 	t.Field("health", operate.Health(health))
 	showPosition(t, sub)
@@ -262,15 +257,6 @@ func showPosition(t *operate.Table, sub mesh.SubscriptionState) {
 	}
 	if f := sub.Floor; f != nil {
 		line("checkpoint", "message %d, %s", f.Seq, f.At.UTC().Format(time.RFC3339))
-		for _, g := range f.Gaps {
-			state := word("not resent: ", "not refilled: ") + strings.Join(g.Open, ", ")
-			if !g.RefilledAt.IsZero() {
-				state = word("resent ", "refilled ") + g.RefilledAt.UTC().Format(time.RFC3339)
-			}
-			// The times are rounded outwards, so that `subs resend` with them covers all missed events.
-			line("gap", "%d messages of %s, from %s to %s, %s", g.Count, strings.Join(g.Consumers, ", "),
-				g.Since.UTC().Truncate(time.Second).Format(time.RFC3339), g.Until.UTC().Add(time.Second).Format(time.RFC3339), state)
-		}
 		for _, r := range f.Renames {
 			line("former name", "%s, until %s", r.From, r.At.UTC().Format(time.RFC3339))
 		}
@@ -287,6 +273,9 @@ Its checkpoint stays, and a subscriber of the same name resumes from there. Unti
 wait in the outbox. Failure records and dead letters stay too, unless you give --forget, now or later.
 It still subscribes to its topics, until you run jetmesh topics unsubscribe.
 
+A tap's events do not wait. The relay stops copying for it, and skips the copies that it has not
+handled. If its code runs again, it starts as a new tap does.
+
 If another service is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
@@ -294,7 +283,11 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 				if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
 				}
-				if o.Forget && sub.Kind == mesh.KindOwner {
+				sources, err := tappedBy(ctx, m, &sub)
+				if err != nil {
+					return err
+				}
+				if o.Forget && sub.Name != "" && len(sources) == 0 {
 					fmt.Fprintf(cmd.ErrOrStderr(), "warning: if %s starts again, as after a failed deploy, it gets all events that NATS still has, also handled and skipped ones\n", args[0])
 				}
 				if !yes {
@@ -303,6 +296,9 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 						backlog = sub.Durable.Backlog()
 					}
 					question := fmt.Sprintf("Remove subscriber %s, which has %s?", args[0], quantity.Of(backlog, "waiting message"))
+					if len(sources) > 0 {
+						question = removalOfTap(&sub, sources) + "\n" + question
+					}
 					if err := confirm(cmd, question); err != nil {
 						return err
 					}
@@ -320,10 +316,10 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 					forgotten = fmt.Sprintf(", and with it %s and %s", quantity.Of(done.Records, "failure record"), quantity.Of(done.DeadLetters, "dead letter"))
 				}
 				lines := []string{fmt.Sprintf("%s %s was removed%s", subscriberNoun(cmd), args[0], forgotten)}
-				if sub.Kind == mesh.KindOwner {
-					lines = append(lines, remainingSubscribers(ctx, m, sub.Consumers)...)
+				if len(sources) > 0 && yes {
+					lines = append(lines, removalOfTap(&sub, sources))
 				}
-				return printLines(cmd.OutOrStdout(), lines...)
+				return printLines(cmd.OutOrStdout(), append(lines, remainingSubscribers(ctx, m, sub.Consumers)...)...)
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -331,6 +327,28 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscriber of this name starts at the oldest event")
 	settings.CommandLineOnly(cmd, "yes", "force", "forget")
 	return cmd
+}
+
+// tappedBy returns the subscribers whose events a tap gets copies of. Any other subscription has none.
+func tappedBy(ctx context.Context, m *mesh.Mesh, sub *mesh.SubscriptionState) (sources []string, err error) {
+	if sub.Queue != nil || sub.Floor != nil && sub.Floor.RenamedTo != "" {
+		return nil, nil
+	}
+	all, err := meshaccess.Engine(m).Registry.Taps(ctx)
+	for _, consumer := range sub.Consumers {
+		if t := all[consumer]; len(t.Types) > 0 {
+			sources = append(sources, t.Source)
+		}
+	}
+	return sources, err
+}
+
+func removalOfTap(sub *mesh.SubscriptionState, sources []string) string {
+	text := "The relay stops copying the events of " + strings.Join(sources, ", ") + " for it, and skips its unhandled copies."
+	if endpoints.IsRouter(sub) {
+		text += "\nWebhook endpoints are not sent these events."
+	}
+	return text
 }
 
 func newSubsRename(s *settings.Settings) *cobra.Command {
@@ -341,7 +359,9 @@ func newSubsRename(s *settings.Settings) *cobra.Command {
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
 listed under both. If its handlers are transactional, give the --database-url of their database, so that their inbox moves too.
 
-Unless it is a tap, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
+In the code of a tap, keep the old name in mesh.Tap, and set Subscription.Name to the new one.
+
+Prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				op := outbox.Operator{Mesh: m, Schema: outbox.Schema(s.Schema)}
@@ -370,13 +390,23 @@ Unless it is a tap, prefer jetmesh subs move: it works while processes run, and 
 					}
 					inbox = "; " + quantity.Of(n, "inbox note") + " moved with it"
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s is now %s%s\n", subscriberNoun(cmd), args[0], args[1], inbox)
-				return err
+				lines := []string{fmt.Sprintf("%s %s is now %s%s", subscriberNoun(cmd), args[0], args[1], inbox)}
+				return printLines(cmd.OutOrStdout(), append(lines, adviceOnTapName(ctx, m, args[1])...)...)
 			})
 		}}
 	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes run it; events in progress run again")
 	settings.CommandLineOnly(cmd, "force")
 	return cmd
+}
+
+// adviceOnTapName says how the code declares a tap whose consumers have a former name. After an error it says nothing.
+func adviceOnTapName(ctx context.Context, m *mesh.Mesh, name string) []string {
+	sub, _ := m.Subscription(ctx, name)
+	sources, _ := tappedBy(ctx, m, &sub)
+	if !slices.ContainsFunc(sources, func(source string) bool { return !slices.Contains(sub.Consumers, taps.Consumer(name, source)) }) {
+		return nil
+	}
+	return []string{fmt.Sprintf("In the code, keep the old name in mesh.Tap, and set the subscription's Name to %q.", name)}
 }
 
 func newSubsFilter(s *settings.Settings) *cobra.Command {
@@ -388,7 +418,9 @@ func newSubsFilter(s *settings.Settings) *cobra.Command {
 Stop its processes, change it, and start processes whose code has the new subscribers. It rewinds
 to the first stored event of an added subscriber. Later events of its other subscribers run
 again; the output counts them. With --keep-place it keeps its position, and skips the earlier
-events of added subscribers. Unless it is a tap, it still gets those that only taps have received.
+events of added subscribers. It still gets those that only taps have received.
+
+For a tap, name the subscribers that it listens to.
 
 To pass a subscriber to other handlers, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -421,12 +453,12 @@ func subscriberNoun(cmd *cobra.Command) string {
 }
 
 // withNATSOrAPI completes a command that reads subscriptions. With a NATS URL the command reads from NATS, which also
-// has gaps and former names, and needs no admin server. Otherwise it uses the admin API, which needs only a token.
+// has former names, and needs no admin server. Otherwise it uses the admin API, which needs only a token.
 func withNATSOrAPI(s *settings.Settings, cmd *cobra.Command, useAPI func(*settings.Settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
 With --nats-url the command reads from NATS, as the admin user of nats.conf. Otherwise it uses the
-admin API, which reports neither gaps nor former names.`
+admin API, which does not report former names.`
 	useAPI(s, cmd)
 	ask := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

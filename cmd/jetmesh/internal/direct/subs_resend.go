@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,25 +16,26 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func newSubsResend(s *settings.Settings) *cobra.Command {
 	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
-	var owner, dismiss bool
+	var owner bool
 	cmd := &cobra.Command{Use: "resend NAME --subscriber S --from TIME [--to TIME]", Short: "Send a subscriber's events again from the outbox, to a tap or to its handlers", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Send a subscriber's events again from the outbox, to a tap or to its handlers.
 
 NAME, as jetmesh subs ls shows it, gets the events that were written before --to and sent at --from
-or later. Their rows do not change, and nobody else gets them. Use it to fill a tap's gap (jetmesh
-subs show has the times), to give a new tap the past, or to give a tap the events that it passed over
-before it had their handler (jetmesh doctor prints the command). If NAME is ordered, it gets them
-after newer events: its handler can tell them apart by Delivery.Sequence.
+or later. It also gets those that were sent earlier, if it has handled them since --from. Nobody else
+gets them. If NAME is ordered, it gets them after newer events: its handler can tell them apart by
+Delivery.Sequence.
 
-If NAME is no tap, give --owner. It then gets the events that it has handled since --from, also those
-that were sent earlier. After a restored backup, jetmesh recover does this for transactional handlers.
+For a tap, --subscriber is the one that it listens to. The tap gets its handled copies again, and a
+copy of each event that it never got: from before its start, or of a type that it has added since.
+
+If NAME is no tap, give --owner. After a restored backup, jetmesh recover does this for transactional
+handlers.
 
 A transactional handler ignores those that its inbox knows. If it handled them wrongly,
 --forget-notes deletes their notes, and it runs again: once for each time that you run the command.`,
@@ -52,28 +54,8 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 			if inbox != "" && !opts.ForgetNotes {
 				return settings.NewUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
 			}
-			if dismiss {
-				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
-					return settings.NewUsageError(errors.New("--dismiss sends nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
-				}
-				return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-					var n int
-					err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "dismissRefillOfSubscription", Target: args[0]}, func() (err error) {
-						n, err = outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
-						return err
-					})
-					if err != nil {
-						return err
-					}
-					if n == 0 {
-						return fmt.Errorf("no passed-over events of %s lie within these types and times: see `jetmesh doctor`", args[0])
-					}
-					fmt.Fprintf(cmd.OutOrStdout(), "dismissed: %s does not get the events that it passed over\n", args[0])
-					return nil
-				})
-			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
-				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
+				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && slices.Contains(sub.Consumers, consumer) && !owner {
 					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
 				}
 				var dbs extraDatabases
@@ -121,8 +103,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 	flags.BoolVar(&owner, "owner", false, "resend although NAME is no tap: its handler runs again for each event")
 	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "transactional handlers run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
-	flags.BoolVar(&dismiss, "dismiss", false, "send nothing, and end doctor's advice to resend passed-over events")
-	settings.CommandLineOnly(cmd, "dismiss", "subscriber", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
+	settings.CommandLineOnly(cmd, "subscriber", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
 	settings.CheckEmpty(cmd, "type", "aggregate-type", "aggregate-id")
 	return cmd
 }

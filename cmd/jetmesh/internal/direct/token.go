@@ -127,7 +127,7 @@ Some permissions allow more than their names suggest:
   outbox:webhook-endpoint:update   reads every event that an endpoint can be sent
   outbox:notification-rule:update  reads errors, ids and keys of failed events, commands and sagas
   outbox:dead-letter:view          reads the payloads of exhausted events
-  outbox:dead-letter:replay        replays such an event, and not only for taps
+  outbox:dead-letter:replay        replays such an event, and not only for webhooks
   outbox:event:create              makes handlers do whatever an event makes them do
   outbox:audit:view                reads who did what to all kinds of records
   outbox:doctor:view               reads hosts, user names and the names of all subscribers

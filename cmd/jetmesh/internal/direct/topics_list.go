@@ -150,7 +150,7 @@ func subscriberState(s topics.Subscriber) string {
 	switch {
 	case s.Stopped == topics.StoppedRebuilding:
 		return "rebuilding"
-	case s.Subscription == "" && s.Consumer != endpoints.TopicsConsumer: // endpoints are taps
+	case s.Subscription == "":
 		return "no owner"
 	case s.Paused:
 		return "paused"

@@ -26,7 +26,7 @@ type deadFilter struct {
 
 func (f *deadFilter) register(s *settings.Settings, cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.subscriber, "subscriber", "", "only this subscriber, tap or endpoint:NAME")
+	flags.StringVar(&f.subscriber, "subscriber", "", "only this subscriber, or endpoint:NAME")
 	flags.StringVar(&f.subscription, "subscription", "", "")
 	flags.StringVar(&f.consumer, "consumer", "", "")
 	flags.Lookup("subscription").Hidden = true

@@ -3,6 +3,7 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -40,12 +41,12 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --subscriber and --type take comma-separated values.
-They and --aggregate-type may be repeated.
+They and --aggregate-type may be repeated. --subscriber with the name of a tap selects its copies.
 
 A terminal also says why events wait, and its list covers all outboxes. A pipe and -o json need
 --outbox '*' for all outboxes. --export covers one outbox: name it with --outbox.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		if err := f.resolve(); err != nil {
+		if err := f.resolve(c); err != nil {
 			return err
 		}
 		// An ordered subscriber's postponed events may be waiting. Scripts rely on getting only retrying ones.
@@ -93,8 +94,7 @@ func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p pagi
 		q.State = client.EventStates{client.EventRetrying}
 	}
 	var notes progressNotes
-	empty := true
-	err := listing[client.Event]{
+	return listing[client.Event]{
 		plural: "events",
 		fetch: func(ctx context.Context, p paging) (any, error) {
 			q.Limit, q.Cursor = p.limit, p.cursor
@@ -106,7 +106,6 @@ func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p pagi
 		shown:  f.columns(),
 		row: func(e client.Event) []any {
 			notes.add(e)
-			empty = false
 			if c.terminal() {
 				e.CreatedAt = cmp.Or(e.WrittenAt, e.CreatedAt)
 			}
@@ -115,10 +114,6 @@ func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p pagi
 		},
 		below: notes.print,
 	}.search(c, p, func(e client.Event) string { return e.Outbox })
-	if err == nil && empty {
-		f.hintAtTaps(c)
-	}
-	return err
 }
 
 // columns returns a terminal's columns for the events that the filter selects.
@@ -141,18 +136,23 @@ var summaryColumns = []operate.Column{subscriberColumn, operate.Cut("TYPE", 26),
 func newEventsSummary(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by subscriber, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
-	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
+	byError := cmd.Flags().Bool("errors", false, "also group by error, and include the failures and waiting events of webhook endpoints")
 	settings.CommandLineOnly(cmd, "errors")
 	var text searchText
 	text.register(cmd)
 	var file exportFlags
 	file.register(cmd)
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if consumers := c.consumersOf(optionalList(f.consumer)); len(consumers) > 1 {
+			return settings.NewUsageError(errors.New("a summary is of one subscriber: give --subscriber " + joinWithOr(consumers)))
+		} else if len(consumers) == 1 {
+			f.consumer = consumers[0]
+		}
 		if file.isSet() {
 			filters := client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.recordType, AggregateType: f.aggregateType, ErrorText: string(text)}
 			return export(c, file, filters, c.ExportFailureGroups)
 		}
-		if *errors || text != "" {
+		if *byError || text != "" {
 			return c.showFailureGroups(&f, text)
 		}
 		var freshness client.Freshness

@@ -28,7 +28,7 @@ func newEventsReplay(s *settings.Settings) *cobra.Command {
 
 // resolveAction is resolve for a bulk action. It warns before the action asks, and before the events change.
 func (f *eventFilter) resolveAction(c *adminCall) error {
-	if err := f.resolve(); err != nil {
+	if err := f.resolve(c); err != nil {
 		return err
 	}
 	q := f.query()

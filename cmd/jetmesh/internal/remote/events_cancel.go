@@ -33,7 +33,7 @@ func newEventsCancel(s *settings.Settings) *cobra.Command {
 This ends the handler's context, and waits up to ten seconds for the handler to return. If it still returns nil, its event is handled. But a transactional handler can no longer commit. A call that the handler has made may have taken effect.`
 	cmd.Flags().BoolVar(&retry, "retry", false, "run the event again; it loses no attempt, and keeps its order")
 	cmd.Flags().BoolVar(&skip, "skip", false, "skip the event")
-	cmd.Flags().StringVar(&subscriber, "subscriber", "", "cancel the run of this subscriber, if a tap runs the event too")
+	cmd.Flags().StringVar(&subscriber, "subscriber", "", "cancel the run of this subscriber, if several run the event")
 	settings.CommandLineOnly(cmd, "retry", "skip", "subscriber")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := eventResource.oneOrMore()(cmd, args); err != nil {
@@ -64,7 +64,7 @@ func warnOfDeadProcess(answer any) string {
 		return text + "\nBut no other process runs " + run.Subscription + ", so the event waits until you start one."
 	case next.Ordered:
 		return text + "\nAnother process takes over, and keeps the order. A skip and a replay would break it."
-	case run.Tap || next.WithinSeconds == 0:
+	case next.WithinSeconds == 0:
 		return text
 	}
 	return text + fmt.Sprintf(" To run it now:\n  jetmesh events skip %s &&\n  jetmesh events replay %[1]s", run.EventId)

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/pflag"
 
@@ -16,7 +18,6 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 )
 
 // A statusFilter is the value of --status, in the parameters of the API. An event must match all of them.
@@ -124,8 +125,38 @@ func waitingLeftOut(words []string) string {
 	return "pending"
 }
 
-// resolve translates --status for the admin server. Call it before the filter is used.
-func (f *eventFilter) resolve() (err error) {
+// resolve translates --status and --subscriber for the admin server. Call it before the filter is used.
+func (f *eventFilter) resolve(c *adminCall) error {
+	if err := f.resolveStatus(); err != nil {
+		return err
+	}
+	f.consumer = strings.Join(c.consumersOf(splitCommas(f.consumer)), ",")
+	return nil
+}
+
+// consumersOf replaces the name of a subscription, such as a tap, with its consumers. It keeps a name that has events
+// or an owner, or that might have.
+func (c *adminCall) consumersOf(names []string) (consumers []string) {
+	subscriptions := sync.OnceValue(c.subscriptions)
+	for _, name := range names {
+		page, err := inAllOutboxes(c, func(ctx context.Context) (client.EventPage, error) {
+			return c.ListEvents(ctx, client.ListEventsParams{Consumer: []string{name}, Limit: 1})
+		})(c.hintContext())
+		refused, _ := errors.AsType[*client.Error](err)
+		unused := err == nil && len(page.Items) == 0 || refused != nil && refused.Status == http.StatusForbidden // a team's token names consumers
+		own := []string{name}
+		if unused && ownerOf(subscriptions(), name) == nil {
+			if i := slices.IndexFunc(subscriptions(), func(sub client.Subscription) bool { return sub.Name == name && len(sub.Consumers) > 0 }); i >= 0 {
+				own = subscriptions()[i].Consumers
+				c.printHint("The events of %s are those of %s.", operate.Printable(name), strings.Join(own, ", "))
+			}
+		}
+		consumers = append(consumers, own...)
+	}
+	return distinct(consumers)
+}
+
+func (f *eventFilter) resolveStatus() (err error) {
 	if err := checkStatus(f.status, f.states); err != nil {
 		return settings.NewUsageError(err)
 	}
@@ -207,18 +238,6 @@ func (f *eventFilter) hintAtUncopied(c *adminCall) {
 			see = ""
 		}
 		c.printHint("%s%s.", withoutCopyText(&counts), see)
-	}
-}
-
-// hintAtTaps explains an empty list of a subscriber that is a tap.
-func (f *eventFilter) hintAtTaps(c *adminCall) {
-	if c.json {
-		return
-	}
-	for _, name := range splitCommas(f.consumer) {
-		if sub, err := c.GetSubscription(withoutLink(c.ctx), name); err == nil && sub.Kind == mesh.KindTap {
-			c.printHint("%s is a tap, and has no list of events. jetmesh subs show counts them, and jetmesh dead ls lists the exhausted.", operate.Printable(name))
-		}
 	}
 }
 

@@ -145,7 +145,7 @@ func overviewStates(o *client.Overview) (text string) {
 		}
 	}
 	line("Events", o.States)
-	line("At taps and webhook endpoints", o.TapStates)
+	line("At webhook endpoints", o.TapStates)
 	return text
 }
 

@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
 )
 
@@ -137,7 +138,7 @@ func (c *adminCall) isOfTeam() bool {
 // ownerOf returns the subscription that handles a consumer's events, or nil.
 func ownerOf(subs []client.Subscription, consumer string) *client.Subscription {
 	for i := range subs {
-		if sub := &subs[i]; sub.Kind == mesh.KindOwner && sub.Exists && slices.Contains(sub.Consumers, consumer) {
+		if sub := &subs[i]; sub.Exists && slices.Contains(sub.Consumers, consumer) {
 			return sub
 		}
 	}
@@ -159,7 +160,7 @@ func listHealth(c *adminCall) error {
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
 		if e.Queued {
-			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindTap, Exists: true, Health: e.Health,
+			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindQueue, Exists: true, Health: e.Health,
 				Counts: e.Counts, States: statesOfEndpoint(&e), EventTypes: []string{typesCell(&e).Terminal}})
 		}
 	}
@@ -201,11 +202,12 @@ func showSubscription(c *adminCall, args []string) error {
 	}, func(t *operate.Table, a operate.Answer[client.Subscription]) {
 		sub := a.Value
 		if c.terminal() {
-			ShowSubscriber(t, c.out, &sub, subscriptionState(sub), c.processes())
+			ShowSubscriber(t, &sub, sourcesByName(&sub), subscriptionState(sub), c.processes())
 		} else {
 			t.Field("name", sub.Name)
 			t.Field("kind", sub.Kind)
 			t.Field("consumers", strings.Join(sub.Consumers, ", "))
+			t.Field("listens to", strings.Join(sourcesByName(&sub), ", "))
 			t.Field("state", subscriptionState(sub))
 			t.Field("health", operate.Health(sub.Health))
 			for _, line := range operate.Conditions(sub.Health) {
@@ -234,7 +236,19 @@ func showSubscription(c *adminCall, args []string) error {
 	})
 }
 
-// ShowDetails ends `subs show` with the pace, the tenants in its slots, the settings, blocked and held aggregates, hung handlers and passed-over event types.
+// sourcesByName returns the subscribers that a tap listens to, as far as its consumers' names tell.
+func sourcesByName(sub *client.Subscription) (sources []string) {
+	for _, consumer := range sub.Consumers {
+		source, found := strings.CutPrefix(consumer, taps.Consumer(sub.Name, ""))
+		if !found {
+			return nil
+		}
+		sources = append(sources, source)
+	}
+	return sources
+}
+
+// ShowDetails ends `subs show` with the pace, the tenants in its slots, the settings, blocked and held aggregates and hung handlers.
 func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	showPace(t, w, sub)
 	for _, holder := range sub.SlotHolders {
@@ -255,13 +269,6 @@ func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	}
 	for _, h := range sub.Hung {
 		t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
-	}
-	for _, p := range sub.PassedOver {
-		why := "no handler"
-		if p.NeedsRefill {
-			why = "has a handler now; jetmesh doctor prints the command to resend them"
-		}
-		t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -141,10 +140,6 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 			indent = "  "
 		}
 		for _, sub := range g.subs {
-			name := indent + label(sub.Name)
-			if _, isEndpoint := endpoints.IDOf(sub.Name); sub.Kind == mesh.KindTap && !isEndpoint {
-				name += " (tap)"
-			}
 			n, withoutCopy, oldest := cmp.Or(sub.States, &client.EventCounts{Waiting: sub.Lag, Incomplete: sub.Exists}), "", ""
 			if n.WithoutCopy > 0 {
 				withoutCopy = countOf(n, "withoutCopy", n.WithoutCopy)
@@ -152,7 +147,7 @@ func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processe
 			if n.Waiting+n.Running+n.Retrying > 0 { // otherwise NATS has only the messages of skipped events
 				oldest = operate.Age(sub.Health.OldestAt)
 			}
-			t.Row(name, WithPause(operate.Health(sub.Health), sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
+			t.Row(indent+label(sub.Name), WithPause(operate.Health(sub.Health), sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
 				failingCell(n), oldest, strings.Join(sub.EventTypes, ", "))
 			runs = append(runs, sub.Running...)
 		}
@@ -190,14 +185,15 @@ func showLongestRuns(w io.Writer, runs []client.RunningHandler, label func(strin
 	return cmp.Or(err, t.Flush())
 }
 
-// ShowSubscriber begins `subs show` on a terminal. state is that of a pipe.
-func ShowSubscriber(t *operate.Table, w io.Writer, sub *client.Subscription, state string, processes Processes) {
+// ShowSubscriber begins `subs show` on a terminal. state is that of a pipe, and sources are those of a tap.
+func ShowSubscriber(t *operate.Table, sub *client.Subscription, sources []string, state string, processes Processes) {
 	t.Field("name", operate.Subscription(sub.Name))
 	t.Field("service", sub.Service)
 	t.Field("kind", sub.Kind)
 	if !slices.Equal(sub.Consumers, []string{sub.Name}) {
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
 	}
+	t.Field("listens to", strings.Join(sources, ", "))
 	if sub.PausedBy != "" {
 		state += ", by " + sub.PausedBy
 	}

@@ -8,7 +8,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/eventstate"
 )
 
 // pipedTreeWidth is the width of a tree in a pipe. People read it there too; scripts use -o json.
@@ -53,18 +54,24 @@ func (c *adminCall) warnOfMissing(what string, parts []string) {
 	}
 }
 
-// The name of the step that copies a published event for webhook endpoints, and its state after that.
+// The name of the step that copies an event for webhook endpoints, and its state after that.
 const (
 	forEndpoints = "for webhook endpoints"
 	passedOn     = "passed on"
 )
+
+// isPassedOn reports whether a step is that of a router, which has given its event to the endpoints' queues. A stored
+// row of a published event may say "taps only".
+func isPassedOn(n *client.TraceNode) bool {
+	return subhealth.IsRouterConsumer(n.Name) && (n.State == eventstate.Handled || n.State == "taps only")
+}
 
 // nameEndpoints names the webhook endpoints that the admin server has left as subscriptions.
 func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
 	for i := range nodes {
 		if n := &nodes[i]; n.Kind == client.TraceNodeHandler {
 			n.Name = strings.Replace(c.endpoints.Label(n.Name), endpointPrefix, "endpoint ", 1)
-			if n.Name == endpoints.TopicsConsumer && n.State == "taps only" {
+			if isPassedOn(n) {
 				n.Name = forEndpoints
 				n.State = passedOn
 			}

@@ -102,20 +102,20 @@ var openSteps = []struct {
 	{"postponed", "is postponed at", operate.Plain},
 }
 
-// handlers returns the handlers in a state, with taps last.
+// handlers returns the handlers in a state, with webhook endpoints last.
 func (f findings) handlers(state string) []client.TraceNode {
-	var owners, taps []client.TraceNode
+	var owners, queues []client.TraceNode
 	for _, n := range f.tree.Nodes {
 		n.State = stateOfStep(&n)
 		switch {
 		case n.Kind != client.TraceNodeHandler || n.State != state && stateWord(n.State, false) != state:
 		case n.Tap:
-			taps = append(taps, n)
+			queues = append(queues, n)
 		default:
 			owners = append(owners, n)
 		}
 	}
-	return append(owners, taps...)
+	return append(owners, queues...)
 }
 
 func (f findings) record(match func(tracedRecord) bool) (tracedRecord, bool) {
@@ -148,9 +148,9 @@ func (f findings) whatIsOpen() verdict {
 		}
 		return verdict{open.verb + " " + handlerName(&steps[0]) + more + errorOf(steps), open.tone}
 	}
-	for _, item := range f.trace.Items { // the tree lists only the taps that ran
-		if tap, ok := item.Details["waitsFor"].(string); ok && tap != "" {
-			return verdict{sentence: fmt.Sprintf("waits for %s, which %v", tap, item.Details["why"])}
+	for _, item := range f.trace.Items { // the tree lists only the endpoints that have failed
+		if endpoint, ok := item.Details["waitsFor"].(string); ok && endpoint != "" {
+			return verdict{sentence: fmt.Sprintf("waits for %s, which %v", endpoint, item.Details["why"])}
 		}
 	}
 	if saga, ok := f.record(func(r tracedRecord) bool { return r.saga && slices.Contains(unfinished, r.state) }); ok {
@@ -227,7 +227,7 @@ func (f findings) howItEnded() string {
 }
 
 func handlerName(step *client.TraceNode) string {
-	if step.Name == endpoints.TopicsConsumer {
+	if subhealth.IsRouterConsumer(step.Name) {
 		return "webhook endpoints"
 	}
 	if flow, ok := strings.CutPrefix(step.Name, "flow-"); ok {

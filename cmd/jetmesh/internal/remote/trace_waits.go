@@ -5,10 +5,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/eventstate"
-	"jetmesh/webhook/endpoints"
 )
 
-// withWaits shows in a tree where its events still wait at a tap or a webhook endpoint, which only the timeline knows.
+// withWaits shows in a tree where its events still wait at a webhook endpoint, which only the timeline knows.
 // It also notes the events that were dropped as repeats.
 // Keep it like withWaits in the console's parts/tree.tsx.
 func withWaits(nodes []client.TraceNode, trace *client.Trace, notes map[string]string) (steps []client.TraceNode) {
@@ -38,11 +37,12 @@ func withWaits(nodes []client.TraceNode, trace *client.Trace, notes map[string]s
 				steps = append(steps, client.TraceNode{Id: id, Parent: n.Parent, Depth: n.Depth, Kind: n.Kind, Name: item.Subscription, Tap: true, State: eventstate.Waiting})
 			}
 		}
-		if n.State == "taps only" { // nobody else has handled the event
+		switch { // nobody else has handled the event
+		case isPassedOn(&n):
+			n.Name = forEndpoints
 			n.State = eventstate.Waiting
-			if n.Name == endpoints.TopicsConsumer {
-				n.Name = forEndpoints
-			}
+		case n.State == "taps only":
+			n.State = eventstate.Waiting
 		}
 		steps = append(steps, n)
 		if r := &steps[request]; slices.Contains([]string{"", "scheduled", eventstate.Handled, eventstate.Skipped}, r.State) {

@@ -9,20 +9,21 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-func TestTreeShowsThatAnEventWaitsAtATap(t *testing.T) {
+func TestTreeShowsThatAnEventWaitsAtAnEndpoint(t *testing.T) {
 	t.Parallel()
 	var trace client.Trace
-	if err := json.Unmarshal([]byte(`{"items": [{"eventId": "e", "subscription": "archive", "details": {"waitsFor": "archive", "why": "is paused"}}]}`), &trace); err != nil {
+	if err := json.Unmarshal([]byte(`{"items": [{"eventId": "e", "subscription": "endpoint archive", "details": {"waitsFor": "archive", "why": "is paused"}}]}`), &trace); err != nil {
 		t.Fatal(err)
 	}
-	for owner, want := range map[string]string{
-		"taps only": ": waiting STEP STATE ID └ paid ├ tap archive waiting │ it is paused └ handler mail waiting e",
-		"handled":   ": waiting STEP STATE ID └ paid ├ tap archive waiting │ it is paused └ handler mail handled e",
+	for owner, want := range map[[2]string]string{
+		{"webhook-topics", "handled"}: ": waiting STEP STATE ID └ paid ├ endpoint archive waiting │ it is paused └ handler for webhook endpoints waiting e",
+		{"mail", "taps only"}:         ": waiting STEP STATE ID └ paid ├ endpoint archive waiting │ it is paused └ handler mail waiting e",
+		{"mail", "handled"}:           ": waiting STEP STATE ID └ paid ├ endpoint archive waiting │ it is paused └ handler mail handled e",
 	} {
 		nodes := []client.TraceNode{
 			{Id: "r", Kind: client.TraceNodeRequest, State: "handled"},
 			{Id: "e", Parent: "r", Depth: 1, Kind: client.TraceNodeEvent, Name: "paid"},
-			{Id: "e/", RecordId: "e", Parent: "e", Depth: 2, Kind: client.TraceNodeHandler, Name: "mail", State: owner},
+			{Id: "e/", RecordId: "e", Parent: "e", Depth: 2, Kind: client.TraceNodeHandler, Name: owner[0], State: owner[1]},
 		}
 		var b strings.Builder
 		notes := map[string]string{}

@@ -127,7 +127,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags.IntVar(&cfg.MaxAttempts, settings.OutboxFlagPrefix+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
 	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per subscriber; above this limit its events wait in the table (default 100000)")
 	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
-	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events for late taps (default 1h)")
+	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events, for jetmesh recover and to detect duplicates (default 1h)")
 	flags.DurationVar(&cfg.Retention, "retention", 0, "how long handled or skipped events and their keys are kept (default 168h)")
 	flags.DurationVar(&cfg.TopicRetention, "topic-retention", 0, "how long published events are kept, unless their type has its own retention (default 168h)")
 	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long inbox notes of transactional handlers are kept; must exceed --retention (default 720h)")

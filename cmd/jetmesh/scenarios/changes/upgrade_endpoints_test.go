@@ -190,7 +190,7 @@ func testStoredEndpoints(t *testing.T, last, this release, moving bool) {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
-	for _, row := range d.column(`select convert_from(payload, 'utf8') || ' ' || id from mesh.outbox where aggregate_id = '1'`) {
+	for _, row := range d.column(`select convert_from(payload, 'utf8') || ' ' || id from mesh.outbox where aggregate_id = '1' and consumer in ('orders', 'bulk')`) {
 		number, id, _ := strings.Cut(row, " ")
 		p.mu.Lock()
 		if got := p.ids[clitest.Must(strconv.Atoi(number))(t)]; got != id {

@@ -34,10 +34,11 @@ import (
 
 func TestUpgradeFrom08(t *testing.T) {
 	t.Parallel()
-	last, this := buildEarlier(t, "0.8", "depot", "service"), buildThis(t, "depot", "service")
+	last, this := buildEarlier(t, "0.8", "depot", "service", "tapper"), buildThis(t, "depot", "service", "tapper")
 	t.Run("all that it has stored opens and finishes once", func(t *testing.T) { testStoredWork(t, last, this) })
 	t.Run("endpoints with durables", func(t *testing.T) { t.Parallel(); testStoredEndpoints(t, last, this, false) })
 	t.Run("endpoints that were moving to queues", func(t *testing.T) { t.Parallel(); testStoredEndpoints(t, last, this, true) })
+	t.Run("taps", func(t *testing.T) { t.Parallel(); testStoredTaps(t, last, this) })
 	t.Run("8 GB of storage", func(t *testing.T) { t.Parallel(); testUpgradeWithLittleRoom(t, last, this) })
 	t.Run("a team that comes late", func(t *testing.T) { testUpgradeOfATeamThatComesLate(t, last, this) })
 }

@@ -9,11 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/natscluster"
-	"jetmesh/mesh"
 )
 
 // A fault strikes while events flow, and returns when the cluster is healthy again.
@@ -55,7 +53,7 @@ func (s *system) groups() []group {
 	names := s.operator.Names
 	list := []group{{stream: names.EventsStream()}, {stream: names.OutcomesStream()}, {stream: kv.Stream(names.FailuresBucket())}}
 	for _, consumer := range consumers {
-		list = append(list, group{names.EventsStream(), wire.DurableName(names, mesh.KindOwner, consumer), consumer})
+		list = append(list, group{names.EventsStream(), names.OwnerDurable(consumer), consumer})
 	}
 	return list
 }

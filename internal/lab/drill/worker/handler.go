@@ -68,7 +68,8 @@ func (h *handler) subscriptions() []mesh.Subscription {
 		fairIfDrawn(workload.Ordered, h.ordered(workload.Ordered)),
 		fairIfDrawn(workload.Limited, limited),
 		fairIfDrawn(workload.Replayed, mesh.Handle(mesh.RawRoute(workload.Replayed, workload.EventType), h.handleReplayed)),
-		h.tap(),
+		h.tap(workload.Late),
+		h.tap(workload.Ordered),
 	)
 }
 

@@ -14,12 +14,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// tap listens to the consumer whose owner starts late.
-func (h *handler) tap() mesh.Subscription {
-	return mesh.Tap("drill-tap", mesh.Handle(mesh.RawRoute(workload.Late, workload.EventType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+// tap listens to one of its sources.
+func (h *handler) tap(source string) mesh.Subscription {
+	s := mesh.Handle(mesh.RawRoute(source, workload.EventType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		h.journal.Append(workload.Tapped, d.ID, d.Attempt)
 		return nil
-	}))
+	})
+	s.Ordered = true
+	return mesh.Tap(workload.Tap, s)
 }
 
 // runLateOwner waits until the drill creates ownerFile, then runs the owner of the tapped consumer.

@@ -18,7 +18,7 @@ const (
 
 	Limited  = "drill-limited"  // its subscription has a Limit
 	Replayed = "drill-replayed" // its events fail until a bulk job replays them
-	Late     = "drill-late"     // has only a tap at first; its ordered owner starts halfway through the drill
+	Late     = "drill-late"     // has only the tap at first; its ordered owner starts halfway through the drill
 )
 
 // MaxRunning is the Limit.Concurrency of the subscription of [Limited].

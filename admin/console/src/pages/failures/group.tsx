@@ -17,7 +17,7 @@ import { counted, eventsOf, type Group, isMixed, keyOf, narrowing, onlyPostponed
 import { type Endpoints, isDeleted, receiver } from './names';
 import { Origin } from './origin';
 import { OwnRemedies } from './own';
-import { TapRemedies } from './tap';
+import { RemediesElsewhere } from './elsewhere';
 import { Variants } from './variants';
 
 interface Props {
@@ -52,7 +52,7 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
         ? <Variants group={g} to={receiver(g, endpoints)} replayable={!isDeleted(g, endpoints)} again={again} />
         : !neverFailed(g) && <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
       {!onlyPostponed(g) && <Origin group={g} />}
-      {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} />
+      {g.subscription ? <RemediesElsewhere group={g} subscription={g.subscription} endpoints={endpoints} again={again} />
         : onlyPostponed(g) || onlyReplaced(g) ? <NoRemedy group={g} /> : <OwnRemedies group={g} again={again} />}
       {book && <p><a class="link" href={book} target="_blank" rel="noreferrer">Runbook for {g.eventType}</a></p>}
       {!g.subscription && <GroupEvents group={g} />}

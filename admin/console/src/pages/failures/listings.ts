@@ -12,7 +12,7 @@ export function listingsOf(query: URLSearchParams): [Listing, ...Listing[]] {
   const state = { exhausted: { exhausted: true }, retrying: { exhausted: false }, postponed: { planned: true }, skipped: { status: 'skipped' } }[get('show') ?? ''] ?? { status: ['failed', 'skipped'] };
   const events: Listing = {
     word: 'Events', path: 'events', filters: { ...filters, errorCode: get('errorCode'), ...state },
-    note: 'Failures of taps and webhook endpoints are under Groups and Dead letters.', wider: ignoring({ handler: 'handler' }),
+    note: 'Failures of webhook endpoints are under Groups and Dead letters.', wider: ignoring({ handler: 'handler' }),
   };
   const groups: Listing = { word: 'Groups', path: 'failure-groups', filters, wider: ignoring({ show: 'state', errorCode: 'error code', handler: 'handler' }) };
   const letters: Listing = { word: 'Dead letters', path: 'dead-letters', filters: { ...filters, subscription: get('handler') }, wider: ignoring({ show: 'state', errorCode: 'error code' }) };

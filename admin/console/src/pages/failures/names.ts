@@ -4,7 +4,7 @@ import type { Group } from './groups';
 
 export type Endpoints = ReadonlyMap<string, Schemas['WebhookEndpoint']>;
 
-/** "mail"; of a webhook the endpoint's name; of a tap its own. */
+/** "mail"; of a webhook the endpoint's name; of another outbox the subscription's. */
 export function receiver(g: Group, endpoints: Endpoints): string {
   if (!g.subscription) return g.consumer;
   if (endpointOf(g.subscription)) return endpoints.get(g.subscription)?.name ?? (isDeleted(g, endpoints) ? 'a deleted webhook endpoint' : 'a webhook endpoint');

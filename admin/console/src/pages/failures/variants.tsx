@@ -20,7 +20,7 @@ export function Variants({ group: g, to, replayable, again }: { group: Group; to
           <li key={v.variant}>
             <p><b>{v.variant === 'none' ? 'No code' : `Code ${codeOf(v.variant)}`}:</b> <Counts variant={v} /></p>
             {v.sampleError && <pre class="error-text soft" tabIndex={0}>{v.sampleError}</pre>}
-            {g.subscription ? replayable && <TapActions variant={v} to={to} again={again} /> : g.status === 'failed' && <OwnActions variant={v} again={again} />}
+            {g.subscription ? replayable && <DeadLetterActions variant={v} to={to} again={again} /> : g.status === 'failed' && <OwnActions variant={v} again={again} />}
           </li>
         ))}
       </ul>
@@ -58,7 +58,7 @@ function OwnActions({ variant: v, again }: { variant: Group; again: () => void }
   );
 }
 
-function TapActions({ variant: v, to, again }: { variant: Group; to: string; again: () => void }): JSX.Element | null {
+function DeadLetterActions({ variant: v, to, again }: { variant: Group; to: string; again: () => void }): JSX.Element | null {
   if (v.exhausted === 0) return null;
   const filter = { subscription: v.subscription, source: v.source, fingerprint: v.fingerprint, variant: v.variant, errorText: v.errorText, latest: true };
   const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(v, to), after: again });

@@ -71,7 +71,7 @@ function whatIsOpen({ records, trace, tree, subscriptions }: Results): Answer | 
     const [to, more] = [linkOf(first), all.length > 1 ? ` and ${count(all.length - 1, 'other step')}` : ''];
     return { sentence: `${verb} ${nameOf(first)}${more}${errorOf(first)}`, shape, action: to ? { word: first.tap ? 'View' : word, to } : undefined };
   }
-  const { waitsFor, why } = trace.items.find((i) => i.details?.['waitsFor'])?.details ?? {}; // the tree lists only the taps that ran
+  const { waitsFor, why } = trace.items.find((i) => i.details?.['waitsFor'])?.details ?? {}; // the tree lists only the endpoints that have failed
   if (typeof waitsFor === 'string') return { sentence: `waits for ${waitsFor}, which ${String(why)}`, shape: 'pending' };
   const running = sagas.find((r) => r.rank < 2);
   if (running) return ofSaga(running, `is in ${running.name}, which is ${running.status}`);

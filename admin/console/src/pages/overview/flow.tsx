@@ -38,9 +38,9 @@ export function Flow({ overview: { relay, counts, states, tapStates, servers }, 
     <section class="sec" aria-labelledby="flow">
       <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">subscribers as of {clock(nats.asOf)}</span>}</div>
       <div class="flow">
-        <Stage state="waiting" of={all} taps={tapStates} />
+        <Stage state="waiting" of={all} queued={tapStates} />
         <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={!relay || relay.leaseHolder ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
-        <Stage state="running" of={states && all} taps={tapStates} />
+        <Stage state="running" of={states && all} queued={tapStates} />
         <svg class="fan" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => <path key={l.name} class={l.kind} d={curve(height / 2, (i + 0.5) * laneHeight)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
@@ -67,14 +67,14 @@ export function Flow({ overview: { relay, counts, states, tapStates, servers }, 
   );
 }
 
-/** The list lacks the events of taps and webhooks, so those stand apart. */
-function Stage({ state, of, taps }: { state: 'waiting' | 'running'; of: Counts | undefined; taps: Schemas['EventCounts'] | undefined }): JSX.Element {
+/** The list lacks the events in webhook queues, so those stand apart. */
+function Stage({ state, of, queued }: { state: 'waiting' | 'running'; of: Counts | undefined; queued: Schemas['EventCounts'] | undefined }): JSX.Element {
   return (
     <div class="stage">
       <h3>{capital(state)}</h3>
       <b>{!of ? '?' : of[state] > 0 ? <Count of={of} state={state} /> : figure(of, state)}</b>
       {of && state === 'waiting' && <NotCopied of={of} />}
-      {taps && taps[state] > 0 && <span>and {figure(taps, state)} at taps and webhooks</span>}
+      {queued && queued[state] > 0 && <span>and {figure(queued, state)} at webhook endpoints</span>}
     </div>
   );
 }

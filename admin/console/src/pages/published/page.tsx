@@ -70,7 +70,7 @@ function sentence(e: Published): string {
 
 const reasons: Record<string, string> = {
   'not copied': 'The relay has yet to make its copy.', 'before start': 'It starts after this event.', purged: 'Its copy was handled or skipped, then purged.',
-  erased: 'Erased events are not copied.', held: 'Behind an exhausted event of this aggregate.', 'taps only': 'It has taps, but no owner.',
+  erased: 'Erased events are not copied.', held: 'Behind an exhausted event of this aggregate.', 'taps only': 'It had taps, but no owner.',
 };
 
 function stateOf(s: Status): string {
@@ -81,7 +81,7 @@ function stateOf(s: Status): string {
 function detailsOf(s: Status): ComponentChildren {
   if (isPostponed(s)) return s.errorMessage;
   if (s.eventState === 'running' || s.waitReason) return <><Why of={s} />{!s.copyId && ', not copied yet'}</>;
-  if (s.consumer === topicsConsumer && s.state === 'taps only') return 'For webhook endpoints. Its copy shows their deliveries.';
+  if (s.consumer === topicsConsumer && ['handled', 'taps only'].includes(s.state)) return 'For webhook endpoints. Its copy shows their deliveries.';
   return reasons[s.state] ?? (s.state === 'handled' ? '' : s.errorMessage ?? s.errorCode);
 }
 

@@ -28,6 +28,7 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
         {row('Error', r.errorCode && <a class="link mono" href={link(kind.path, kind.noun === 'event' ? { errorCode: r.errorCode, consumer: r.consumer } : { status: r.status, consumer: r.consumer })}>{r.errorCode}</a>)}
         {row('Waits behind', r.heldBy && <a class="link mono" href={link('events', r.heldBy)}>{r.heldBy}</a>)}
         {row('Copy of', r.publishedId && may('outbox:event:view') && <a class="link" href={link('published', r.publishedId)}>the published event</a>)}
+        {row('Original', r.originalId && <a class="link mono" href={link('events', r.originalId)}>{r.originalId}</a>)}
         {row('Duplicate of', r.duplicateOf && <a class="link mono" href={link(kind.path, r.duplicateOf)}>{r.duplicateOf}</a>)}
       </dl>
     </section>

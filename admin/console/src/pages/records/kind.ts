@@ -32,7 +32,7 @@ export interface Row extends Open {
   updatedAt: string;
   publishedAt?: string;
   settledAt?: string;
-  /** Dispatched to taps alone. */
+  /** Only taps or webhook endpoints listen to its consumer. */
   unowned?: boolean;
   heldBy?: string;
   /** Of an edited event and its copy: the other's id. */
@@ -48,6 +48,8 @@ export interface Detail extends Row, Message {
   deadLetters?: readonly number[];
   duplicateOf?: string;
   publishedId?: string;
+  /** Of a tap's copy. */
+  originalId?: string;
   leaseUntil?: string;
   decidedBy?: string;
   markedBy?: string;
@@ -61,7 +63,7 @@ export type Query = Record<string, string | string[] | number>;
 export interface Troubles {
   exhausted: number;
   retried: number;
-  /** Failing at taps and webhook endpoints, or of other outboxes: the list has no failed row for them. */
+  /** Failing at webhook endpoints, or of other outboxes: the list has no failed row for them. */
   elsewhere?: number;
   /** Some failures could not be read. */
   incomplete?: boolean | undefined;

@@ -128,7 +128,7 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
     <>
       {t.exhausted > 0 && <><a class="link" href={failed(true)}>{count(t.exhausted, 'event')}</a> {t.exhausted === 1 ? 'is' : 'are'} exhausted. </>}
       {t.retried > 0 && <><a class="link" href={failed(false)}>{count(t.retried, 'event')}</a> {t.retried === 1 ? 'is' : 'are'} retrying. </>}
-      {!!t.elsewhere && <>Failing in taps, webhook endpoints or other outboxes: <a class="link" href={link('failures')}>{count(t.elsewhere, 'event')}</a>.</>}
+      {!!t.elsewhere && <>Failing in webhook endpoints or other outboxes: <a class="link" href={link('failures')}>{count(t.elsewhere, 'event')}</a>.</>}
     </>
   );
 }
@@ -156,7 +156,7 @@ function Empty({ kind, more }: { kind: Kind; more: string | undefined }): JSX.El
   if (set.length === 0) return <State icon={kind.path} title={none}>{!state && <p>None have been written yet, or all have been purged.</p>}{state === 'running' && <p>An event is listed here once its handler has run for a second.</p>}</State>;
   return (
     <State icon="search" title={set.length === 1 ? `${none} match this filter` : `${none} match these filters`}>
-      {kind.noun === 'event' && query.has('consumer') && <Taps names={query.getAll('consumer')} />}
+      {kind.noun === 'event' && query.has('consumer') && <OtherConsumers names={query.getAll('consumer')} />}
       {['', 'handled', 'skipped'].includes(state) && <p>Handled and skipped {kind.noun}s are purged after the retention period.</p>}
       <div class="btns">
         {set.map((f) => <button key={f.name} class="btn" type="button" onClick={() => refine({ [f.name]: undefined })}><Icon name="x" />Remove filter: {f.word}</button>)}
@@ -166,8 +166,8 @@ function Empty({ kind, more }: { kind: Kind; more: string | undefined }): JSX.El
   );
 }
 
-/** Explains an empty list of subscribers that are taps. */
-function Taps({ names }: { names: readonly string[] }): JSX.Element {
-  const taps = useSubscriptions(0).value?.filter((s) => s.kind === 'tap' && names.includes(s.name)) ?? [];
-  return <>{taps.map((s) => <p key={s.name}><a class="link" href={link('subscriptions', s.name)}>{s.name}</a> is a tap, and has no list of events. Its page counts them.</p>)}</>;
+/** Explains an empty list for a subscription whose events are addressed to other names, as those of a tap are. */
+function OtherConsumers({ names }: { names: readonly string[] }): JSX.Element {
+  const named = useSubscriptions(0).value?.filter((s) => s.kind === 'owner' && names.includes(s.name) && !s.consumers.some((c) => names.includes(c))) ?? [];
+  return <>{named.map((s) => <p key={s.name}>The events of {s.name} are addressed to <a class="link" href={link('events', { state: chosenState(), consumer: s.consumers })}>{s.consumers.join(', ')}</a>.</p>)}</>;
 }

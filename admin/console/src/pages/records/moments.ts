@@ -62,6 +62,23 @@ export function waitsOf(trace: Trace | undefined, id: string): string[] {
   return trace?.items.filter((i) => i.eventId === id && said(i, 'waitsFor')).map((i) => `waiting at ${said(i, 'waitsFor')}, which ${said(i, 'why')}`) ?? [];
 }
 
+/** The taps' copies in the trace of an event. */
+function copiesIn(trace: Trace | undefined, id: string): Item[] {
+  return trace?.items.filter((i) => i.kind === 'event' && said(i, 'originalId') && i.eventId !== id) ?? [];
+}
+
+/** The consumers whose copies of an event are in a state. */
+export function tapsWhere(trace: Trace | undefined, id: string, states: readonly string[]): string[] {
+  const stateOf = (i: Item) => (i.details?.['planned'] ? 'postponed' : said(i, 'state'));
+  return copiesIn(trace, id).filter((i) => states.includes(stateOf(i))).map((i) => said(i, 'consumer'));
+}
+
+/** An event's own history. Each copy has a page for its own. */
+export function withoutCopies(trace: Trace, id: string): Trace {
+  const copies = new Set(copiesIn(trace, id).map(idOf));
+  return { ...trace, items: trace.items.filter((i) => !copies.has(idOf(i))) };
+}
+
 /** Turns what is known under an id into a story. What several sources tell, it tells once. */
 export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
   const out: Moment[] = [];
@@ -87,6 +104,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
       case 'event':
       case 'command':
         if (i.details?.['published']) add(i, { icon: 'db', title: 'Published to its topic', text: `(${inStateWords(said(i, 'subscribers'))})`, row: 'Outbox' });
+        else if (said(i, 'originalId')) add(i, { icon: 'db', title: 'Copied from the original', to: ['events', said(i, 'originalId')], text: `for ${owner}`, row: 'Outbox' });
         else if (said(i, 'publishedId')) add(i, { icon: 'db', title: 'Copied from the published event', to: ['published', said(i, 'publishedId')], text: `for ${owner}`, row: 'Outbox' });
         else add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `for ${owner}, in the saga's final transaction` : `for ${owner || 'subscribers'}`, row: i.kind === 'event' ? 'Outbox' : owner });
         break;
@@ -186,7 +204,7 @@ function endpointName(i: Item): string {
 }
 
 /** What a subscription is called: of webhook endpoints that is their name. */
-export function tapName(trace: Trace | undefined, subscription: string): string {
+export function receiverName(trace: Trace | undefined, subscription: string): string {
   const delivery = trace?.items.find((i) => i.kind === 'webhook-delivery' && i.subscription === subscription);
   return delivery ? endpointName(delivery) : displayName(subscription);
 }

@@ -29,7 +29,7 @@ import { decide, nameOf, stands, type What, whyNot } from './deeds';
 import { Facts } from './facts';
 import type { Detail, Kind } from './kind';
 import { Life } from './life';
-import { momentsOf } from './moments';
+import { momentsOf, withoutCopies } from './moments';
 import { around } from './opened';
 import { ReplaceButton, Replacement } from './replace';
 import { ownerOf, sentence } from './state';
@@ -70,17 +70,17 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
   return <Known kind={kind} read={live.value} live={live} beside={beside} />;
 }
 
-/** A record is read until nothing changes any more; taps may answer a little later than the owner. */
+/** A record is read until nothing changes any more; taps and webhook endpoints may answer a little later than the owner. */
 function pace(kind: Kind, { record: r, trace }: Pick<Read, 'record' | 'trace'>): number {
   const state = stands(kind, r);
-  if (state === 'waits' || (state === 'ended' && shapeAtTaps(r, trace))) return 10 * second;
+  if (state === 'waits' || (state === 'ended' && shapeElsewhere(r, trace))) return 10 * second;
   return state === 'ended' && now.peek() - Date.parse(r.updatedAt) > 30 * second ? 0 : 2 * second;
 }
 
-/** Of an event that its owner has handled and a tap has not. */
-function shapeAtTaps(r: Detail, trace: Read['trace']): Shape | undefined {
-  const found = r.status === 'dispatched' && !(trace instanceof Problem) ? recordsOf(trace).find((f) => f.id === r.id) : undefined;
-  return found && found.rank < 2 ? found.shape : undefined;
+/** Of an event that its owner has handled, and a tap or a webhook endpoint has not. */
+function shapeElsewhere(r: Detail, trace: Read['trace']): Shape | undefined {
+  const found = r.status === 'dispatched' && !(trace instanceof Problem) ? recordsOf(trace).filter((f) => f.id === r.id || f.copyOf === r.id) : [];
+  return found.filter((f) => f.rank < 2).sort((a, b) => a.rank - b.rank)[0]?.shape;
 }
 
 function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind: Kind; read: Read; live: ReturnType<typeof useLive<Read>>; beside: { above?: string; below?: string } }): JSX.Element {
@@ -88,7 +88,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   const subscriptions = useSubscriptions(stands(kind, r) === 'ended' ? 0 : 5 * second).value;
   const owner = kind.noun === 'event' ? ownerOf(r, subscriptions) : undefined;
   const state = stands(kind, r);
-  const moments = trace instanceof Problem ? [] : momentsOf(trace, { ...r, exhausted: state === 'waits' });
+  const moments = trace instanceof Problem ? [] : momentsOf(withoutCopies(trace, r.id), { ...r, exhausted: state === 'waits' });
   if (r.status === 'failed' && r.errorMessage && moments.length > 0 && !moments.some((m) => m.error)) { // it was put off without an attempt
     moments.push({ at: Date.parse(r.updatedAt), iso: r.updatedAt, shape: shapeOf(r), title: `Postponed by ${r.consumer}`, error: r.errorMessage, row: r.consumer });
   }
@@ -113,7 +113,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   return (
     <>
       <Head
-        tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeAtTaps(r, trace) ?? shapeOf(r)} live={pace(kind, { record: r, trace }) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, trace instanceof Problem ? undefined : trace)}</span>}
+        tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeElsewhere(r, trace) ?? shapeOf(r)} live={pace(kind, { record: r, trace }) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, trace instanceof Problem ? undefined : trace)}</span>}
         title={<>{r.type} {r.aggregateId && <span class="faint">for {r.aggregateType} {r.aggregateId}</span>}</>}
       >
         {beside.above && <a class="btn btn-quiet btn-icon" href={beside.above} aria-label="Previous in list" title="Previous (k)"><Icon name="left" /></a>}

@@ -73,7 +73,7 @@ function Replace({ event, etag, after }: Props): JSX.Element {
   return (
     <Dialog
       class="wide" firm title={`Edit and replay ${nameOf(event)}`} onSubmit={() => void send()}
-      text="This event is skipped, and an edited copy is written with the same trace id and headers. The copy comes after all newer events, and taps and webhook endpoints get it too."
+      text="This event is skipped, and an edited copy is written with the same trace id and headers. The copy comes after all newer events, and the taps and webhook endpoints of its subscriber get it too."
       foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main" disabled={!ready}>{busy ? 'Replaying…' : 'Replay edited event'}</button></>}
     >
       <PayloadEditor text={text} contentType={event.contentType} fault={fault} onInput={setText} />

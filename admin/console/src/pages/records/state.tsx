@@ -8,7 +8,7 @@ import { link } from '../../router';
 import { clock, now, second, span } from '../../time';
 import { capital, gist, list } from '../../words';
 import { type Detail, type Kind, writtenAt } from './kind';
-import { tapName, waitsOf } from './moments';
+import { receiverName, tapsWhere, waitsOf } from './moments';
 
 type Subscription = Schemas['Subscription'];
 
@@ -25,9 +25,13 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
   if (r.running && r.state === 'running') return runSentence(r.running);
   switch (r.status) {
     case kind.done: {
-      const taps = r.records?.filter((t) => t.status === 'failed' && t.subscription !== owner?.name) ?? [];
-      const at = (state: string, which: typeof taps) => which.length > 0 && `It is ${state} at ${list(which.map((t) => tapName(trace, t.subscription)))}.`;
-      const left = [at('exhausted', taps.filter((t) => t.exhausted)), at('retrying', taps.filter((t) => !t.exhausted)), ...waitsOf(trace, r.id).map((wait) => `It is ${wait}.`)].filter(Boolean).join(' ');
+      const failed = r.records?.filter((t) => t.status === 'failed' && t.subscription !== owner?.name) ?? [];
+      const endpoints = (exhausted: boolean) => failed.filter((t) => t.exhausted === exhausted).map((t) => receiverName(trace, t.subscription));
+      const at = (state: string, names: string[]) => names.length > 0 && `It is ${state} at ${list(names)}.`;
+      const left = [
+        at('exhausted', [...tapsWhere(trace, r.id, ['exhausted']), ...endpoints(true)]), at('retrying', [...tapsWhere(trace, r.id, ['retrying']), ...endpoints(false)]),
+        at('waiting', tapsWhere(trace, r.id, ['pending', 'in flight', 'held', 'postponed'])), ...waitsOf(trace, r.id).map((wait) => `It is ${wait}.`),
+      ].filter(Boolean).join(' ');
       if (r.unowned && isEmptied(r)) return <>No owner has handled this event, and none will, because its payload was erased. It went to taps only, {ago(r.settledAt)}. {left}</>;
       if (r.unowned) {
         const next = owner ? `It is waiting to be handed over to ${owner.name}.` : `An owner of ${r.consumer} will receive it if one starts within the retention period.`;
