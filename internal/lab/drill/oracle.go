@@ -47,6 +47,7 @@ func (f Finding) String() string {
 //	limit      No more handlers ran at once than the Limit allows. See [oracle.checkLimit].
 //	tap        The tap got every committed event of its sources, under the event's own id and in order.
 //	webhook    Every endpoint accepted all its events, in order if it is ordered. See [oracle.checkWebhooks].
+//	webhook-late It accepted each within five minutes.
 //
 // These rules apply to each subscriber of published events. See [oracle.checkLedger].
 //

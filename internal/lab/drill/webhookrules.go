@@ -42,7 +42,7 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 			n.Repeats += receipt.Successes - 1
 			n.LongestDelay = max(n.LongestDelay, delay)
 			if delay > maxWebhookDelay {
-				o.addFinding("webhook", order.EventID, "took %s to endpoint %s", delay.Round(time.Second), e.name)
+				o.addFinding("webhook-late", order.EventID, "took %s to endpoint %s", delay.Round(time.Second), e.name)
 			}
 			if !receipt.Last.Before(o.e.Webhooks[Webhook{e.name, last[order.Aggregate].EventID}].Last) {
 				last[order.Aggregate] = order

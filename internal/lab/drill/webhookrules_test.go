@@ -25,7 +25,7 @@ func TestOracleJudgesTheReceiversLedger(t *testing.T) {
 		"all well":           {func(*Evidence) {}, nil},
 		"lost":               {func(e *Evidence) { delete(e.Webhooks, first) }, []string{"webhook"}},
 		"only refused":       {func(e *Evidence) { e.Webhooks[second] = Receipt{Arrived: at(2)} }, []string{"webhook"}},
-		"ten minutes":        {func(e *Evidence) { e.Webhooks[second] = Receipt{at(605), at(605), 1, at(605)} }, []string{"webhook"}},
+		"ten minutes":        {func(e *Evidence) { e.Webhooks[second] = Receipt{at(605), at(605), 1, at(605)} }, []string{"webhook-late"}},
 		"overtaken":          {overtaken, []string{"webhook-order"}},
 		"lost by NATS":       {func(e *Evidence) { overtaken(e); e.HookOutages = []span{{at(1), at(8)}} }, nil},
 		"ends on an old one": {func(e *Evidence) { repeated(e); e.HookOutages = []span{{at(1), at(8)}} }, []string{"webhook-end"}},
