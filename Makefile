@@ -3,7 +3,7 @@
 # With one set of flags, all targets and all clones share their compiled packages.
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
-.PHONY: help dev demo build test test-on check check-slow check-release test-report console reference recipes pictures publish race full newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood failover postgres test-postgres setup tools dist release-test dist-test
+.PHONY: help dev demo build test test-on check check-slow check-release test-report console reference recipes pictures publish race full lab newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood order failover postgres test-postgres setup tools dist release-test dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 help:
@@ -48,7 +48,7 @@ ALL := ./... ./tools/dev/... ./examples/recipes/...
 LINTS := lint-code lint-modules lint-tools lint-console
 
 # GOGC trades memory for processor time.
-race full soak-tests $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
+test race full lab soak-tests $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
 
 test-report:
 	@go -C tools/dev build -o ../../bin/testreport ./testreport
@@ -59,14 +59,14 @@ part = -exec "'$(CURDIR)/scripts/run-tests.sh' $(1)"
 # package run at once. Lint has vetted them. Their binaries have no symbols, which saves a third of the linker's time. With -o, go keeps
 # the binaries, and links one again only if its code has changed.
 gotest = $(WORKSPACE) scripts/scratch.sh bin/testreport -repeat 'make $(2)' -times .cache/times/$@ \
-	go test -json $(call part,$(1)) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
+	go test -json $(call part,$(1)) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 40m
 
 TESTED := -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}'
 
 # The packages among $(1) that have tests. Those need folder names that differ, since -o names each binary after its folder.
 tested = $(or $(shell $(WORKSPACE) go list -e -tags full $(TESTED) $(1)),$(error no tests in $(1)))
 
-# The packages of `make test`. The laboratory is no part of the product, so its tests are left to `make full`.
+# The packages of `make test`. The laboratory is no part of the product, so its tests are left to `make lab`.
 QUICK := go list -e $(TESTED) ./... | grep -Fv "$$(go list -m)/internal/lab/"
 
 ifeq ($(PKG)$(RUN),)
@@ -85,10 +85,10 @@ test-on: # the quick tests on other servers: make test-on POSTGRES=/usr/lib/post
 
 # The stages run one after the other. Beside another one, the tests' servers would miss the product's timeouts.
 check: ## run the quick tests, lint and the full tests; needs Node 20
-	@scripts/check.sh test setup lint full race tools
+	@scripts/check.sh test setup lint full lab
 
 check-slow: # the tests that `make check` leaves out; every night, and before a release
-	@scripts/check.sh soak-tests saga-gate
+	@scripts/check.sh race tools soak-tests saga-gate
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = $(sort $(dir $(shell grep -rlx --include='*_test.go' //test:race .)))
@@ -98,17 +98,23 @@ race: test-postgres test-report # the marked tests, with the race detector; any 
 	@$(call gotest,race,race) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(or $(PKG),./outbox $(MARKED))
 
 # Packages start in this order, so that no long one is left to run alone.
-SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./internal/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
+SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 TEST_FILES := -f '{{range .TestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}{{range .XTestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}'
 
 # The packages that have only quick tests. No build tag hides one of their files.
 ONLY_QUICK = $(shell go list -e -f '{{if not .IgnoredGoFiles}}{{.ImportPath}}{{end}}' $$($(QUICK)))
 
-full: test-postgres test-report # the tests that neither `make test` nor `make race` runs
+full: test-postgres test-report # the tests that neither `make test` nor `make lab` runs
 	@mkdir -p .cache
 	@go list -e $(TEST_FILES) $$($(QUICK)) >.cache/quick-files
-	@$(call gotest,rest,test) -o .cache/tests/ -p 3 $(FLAGS) $(filter-out $(ONLY_QUICK),$(call tested,$(SLOWEST) $(ALL)))
+	@$(call gotest,rest,test) -o .cache/tests/ -p 3 $(FLAGS) $(filter-out $(ONLY_QUICK) $(LAB),$(call tested,$(SLOWEST) $(ALL)))
+
+LAB = $(call tested,./internal/lab/...)
+
+# The drill and the simulator each fill two cores. Beside other tests they starve, and the drill's processes poll for longer.
+lab: test-postgres test-report # the laboratory's tests, one package at a time
+	@$(call gotest,all,test) -o .cache/tests/ -p 1 $(FLAGS) $(LAB)
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: # the tests of the program that builds releases, of the manifests, and of the program that writes the benchmarks
@@ -152,6 +158,9 @@ peers: postgres # what others reach on this machine: make peers RUNS=5 EVENTS=10
 
 flood: postgres # how long quiet tenants wait behind a flood and beside hanging calls; some cases: make flood FLAGS='-only written,webhooks'
 	go -C $(PEERS) run ./flood $(FLAGS)
+
+order: postgres # what order costs: a hot aggregate, several processes, held events; some cases: make order FLAGS='-only hot,single'
+	go -C $(PEERS) run ./order $(FLAGS)
 
 life: postgres # what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
 	go -C $(PEERS) run ./life $(FLAGS)

@@ -3,7 +3,7 @@
 #
 #   all    every test
 #   race   the tests that are marked with //test:race
-#   rest   the tests that are neither marked nor in the files that .cache/quick-files lists
+#   rest   the tests outside the files that .cache/quick-files lists
 #
 # It chooses them in the package's folder, because tests of two packages may have the same name.
 set -eu
@@ -27,6 +27,6 @@ names() { sed -En 's/^func ((Test|Example|Fuzz)[^(]*)\(.*/\1/p' | paste -s -d '|
 
 case $part in
 race) set -- "-test.run=^($(marked | names))\$" "$@" ;;
-rest) set -- "-test.skip=^($({ marked && quick; } | names))\$" "$@" ;;
+rest) set -- "-test.skip=^($(quick | names))\$" "$@" ;;
 esac
 exec "$binary" "$@"
