@@ -35,7 +35,7 @@ type Config struct {
 	Progress io.Writer     // receives progress lines; default io.Discard
 }
 
-// DefaultRate is the load that two cores hold, also with three NATS servers. Twice as much builds a backlog there.
+// DefaultRate is the load that two cores hold. With three NATS servers, they must be fast ones.
 const DefaultRate = 40
 
 const (
