@@ -115,7 +115,7 @@ func measure(ctx context.Context, parts []part, brief bool, all results) error {
 		return err
 	}
 	defer os.RemoveAll(programs)
-	if _, err := output(ctx, "go", "-C", module, "build", "-o", programs, ".", "./life", "./flood"); err != nil {
+	if _, err := output(ctx, "go", "-C", module, "build", "-o", programs, ".", "./life", "./flood", "./order"); err != nil {
 		return err
 	}
 	var errs []error

@@ -24,6 +24,7 @@ var blocks = []block{
 	{manualPage, "highest", []string{"highest"}, (*report).highestRates},
 	{manualPage, "backlog", backlogParts, (*report).backlogs},
 	{manualPage, "flood", []string{"flood"}, (*report).flood},
+	{manualPage, "order", []string{"order"}, (*report).order},
 	{sizingPage, "sizes", []string{"disk", "sizes"}, (*report).sizes},
 	{sizingPage, "lean", []string{"lean"}, (*report).lean},
 	{sizingPage, "small", []string{"disk", "sizes"}, (*report).smallInstallation},

@@ -21,6 +21,7 @@ type plan struct {
 	stepsHold          time.Duration // likewise for workflows, whose steps each add latency
 	stepsP99           time.Duration
 	backlog, flood     int // events
+	held               int // events behind exhausted ones
 	floodLength        time.Duration
 }
 
@@ -28,17 +29,17 @@ var fullPlan = plan{
 	runs: 3, quiet: 8 * time.Second, busy: 4 * time.Second, disk: 5000, kept: 3000,
 	trial: 4 * time.Second, aging: 65 * time.Second, hold: 30 * time.Second, p99: 100 * time.Millisecond,
 	stepsHold: 10 * time.Second, stepsP99: 500 * time.Millisecond,
-	backlog: 40_000, flood: 100_000, floodLength: 10 * time.Second,
+	backlog: 40_000, flood: 100_000, held: 1_000_000, floodLength: 10 * time.Second,
 }
 
 var briefPlan = plan{
 	brief: true, runs: 1, quiet: time.Second, busy: time.Second, disk: 100, kept: 100,
 	aging: time.Second, hold: time.Second, p99: 800 * time.Millisecond,
 	stepsHold: time.Second, stepsP99: 500 * time.Millisecond,
-	backlog: 2000, flood: 5000, floodLength: time.Second,
+	backlog: 2000, flood: 5000, held: 2000, floodLength: time.Second,
 }
 
-// A part is one call of life, peers or flood.
+// A part is one call of life, peers, flood or order.
 type part struct {
 	name, program string
 	args          []string
@@ -60,7 +61,7 @@ func (p plan) parts() []part {
 	for _, b := range backlogs {
 		parts = append(parts, p.backlogOf(b))
 	}
-	return append(parts, p.floods())
+	return append(parts, p.floods(), p.order())
 }
 
 // setUp is the time for a contender's servers and warm-up.
@@ -136,6 +137,12 @@ func (p plan) floods() part {
 	args := flags("-only %s -events %d -length %s", strings.Join(floodCases, ","), p.flood, p.floodLength)
 	run := 2*setUp + p.floodLength + time.Duration(p.flood)*100*time.Microsecond
 	return part{"flood", "flood", args, time.Duration(2*len(floodCases)) * run}
+}
+
+func (p plan) order() part {
+	events := p.backlog / 2
+	round := 8*setUp + time.Duration(events)*2*time.Millisecond
+	return part{"order", "order", flags("-events %d -held %d -runs %d", events, p.held, p.runs), time.Duration(p.runs)*round + time.Duration(p.held)*150*time.Microsecond}
 }
 
 func flags(format string, args ...any) []string { return strings.Fields(fmt.Sprintf(format, args...)) }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/bench/peers/rig"
 )
 
 // A scenario is one kind of flood, with its results. Scripts read the JSON keys.
@@ -96,7 +97,7 @@ func main() {
 		list[i].timeout = *timeout
 	}
 	if err == nil {
-		err = measureAll(ctx, list)
+		err = rig.Use(ctx, func(on rig.Rig) error { return measureAll(ctx, list, on) })
 	}
 	if err == nil {
 		err = write(list, *output)

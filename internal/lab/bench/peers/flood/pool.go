@@ -29,7 +29,7 @@ const (
 
 // measurePool is [run.measure] for subscribers that share a pool.
 func (r *run) measurePool(ctx context.Context) (result, error) {
-	m, err := r.connect()
+	m, err := r.Connect()
 	if err != nil {
 		return result{}, err
 	}
@@ -40,8 +40,8 @@ func (r *run) measurePool(ctx context.Context) (result, error) {
 	for i, name := range poolSubscribers {
 		m.Handle(r.poolSubscriber(name, &failures[i]))
 	}
-	r.programs.Go(func() error { return m.Run(ctx) })
-	for _, step := range []func(context.Context) error{m.WaitStarted, r.writePoolBacklog, r.startRelays} {
+	r.Programs.Go(func() error { return m.Run(ctx) })
+	for _, step := range []func(context.Context) error{m.WaitStarted, r.writePoolBacklog, r.StartRelays} {
 		if err := step(ctx); err != nil {
 			return result{}, err
 		}
@@ -61,7 +61,7 @@ func (r *run) measurePool(ctx context.Context) (result, error) {
 }
 
 func (r *run) poolSubscriber(name string, failures *atomic.Int64) mesh.Subscription {
-	box := outbox.New(r.handlersPool).WithSchema(r.schemas[0])
+	box := outbox.New(r.HandlersPool).WithSchema(r.Schemas[0])
 	sub := outbox.Handle(box, topic.For(name), func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[payload]) error {
 		switch {
 		case strings.HasPrefix(d.AggregateID, hangingTenant):

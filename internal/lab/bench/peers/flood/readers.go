@@ -28,7 +28,7 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 	}
 	sub := mesh.Handle(route, r.handle)
 	if r.transactional {
-		box := outbox.New(r.handlersPool).WithSchema(r.schemas[0])
+		box := outbox.New(r.HandlersPool).WithSchema(r.Schemas[0])
 		sub = outbox.Handle(box, route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[payload]) error { return r.handle(ctx, d) })
 	}
 	sub.Concurrency = handlers
@@ -50,7 +50,7 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 		sub.FairBy = r.header()
 	}
 	m.Handle(sub)
-	r.programs.Go(func() error { return m.Run(ctx) })
+	r.Programs.Go(func() error { return m.Run(ctx) })
 	return m.WaitStarted(ctx)
 }
 
@@ -83,7 +83,7 @@ func (r *run) startWebhooks(ctx context.Context, m *mesh.Mesh) error {
 	if err != nil {
 		return err
 	}
-	r.programs.Go(func() error { return runner.Run(ctx) })
+	r.Programs.Go(func() error { return runner.Run(ctx) })
 	tenants := []string{busyTenant(0)}
 	for n := range quietTenants {
 		tenants = append(tenants, quietTenant(n))

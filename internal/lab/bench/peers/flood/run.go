@@ -12,10 +12,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
-	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/bench/peers/rig"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -24,16 +22,10 @@ import (
 // A run measures one scenario in one order of delivery.
 type run struct {
 	scenario
-	fair     bool
-	pool     *pgxpool.Pool
-	schemas  []outbox.Schema
-	nats     *natsd.Child
-	natsURL  string
-	meshes   []*mesh.Mesh
-	programs *errgroup.Group
+	*rig.Run
+	fair bool
 
-	handlersPool *pgxpool.Pool
-	hangsSince   atomic.Pointer[time.Time] // the start of the first hanging call
+	hangsSince atomic.Pointer[time.Time] // the start of the first hanging call
 
 	handled atomic.Int64 // events of all tenants
 	mu      sync.Mutex
@@ -81,7 +73,7 @@ func (r *run) header() string {
 }
 
 func (r *run) measure(ctx context.Context) (result, error) {
-	m, err := r.connect()
+	m, err := r.Connect()
 	if err != nil {
 		return result{}, err
 	}
@@ -93,7 +85,7 @@ func (r *run) measure(ctx context.Context) (result, error) {
 		func(ctx context.Context) error { return m.ApplyTopology(ctx, mesh.Topology{}) },
 		func(ctx context.Context) error { return start(ctx, m) },
 		r.writeFlood,
-		r.startRelays,
+		r.StartRelays,
 		func(ctx context.Context) error { return r.awaitFlood(ctx, m) },
 		r.awaitTwoTimeouts,
 	} {
@@ -147,12 +139,12 @@ func (r *run) event(tenant, aggregate string, quiet int) mesh.Event {
 
 // commit takes the outboxes in turn.
 func (r *run) commit(ctx context.Context, n int, events ...mesh.Event) error {
-	box := outbox.New(r.pool).WithSchema(r.schemas[n%len(r.schemas)])
+	box := outbox.New(r.Pool).WithSchema(r.Schemas[n%len(r.Schemas)])
 	write := box.Write
 	if r.published {
 		write = box.Publish
 	}
-	return pgx.BeginFunc(ctx, r.pool, func(tx pgx.Tx) error {
+	return pgx.BeginFunc(ctx, r.Pool, func(tx pgx.Tx) error {
 		_, err := write(ctx, tx, events...)
 		return err
 	})
