@@ -3,7 +3,7 @@
 # With one set of flags, all targets and all clones share their compiled packages.
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
-.PHONY: help dev demo build test test-on check check-slow check-release test-report console reference recipes pictures publish race full lab newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood order failover postgres test-postgres setup tools dist release-test dist-test
+.PHONY: help dev demo build test test-on check check-slow check-release test-report console reference recipes pictures publish race quick-files full lab slow newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood order failover postgres test-postgres setup tools dist release-test dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 help:
@@ -45,10 +45,10 @@ publish: # a release for others to import: make publish MODULE=github.com/acme/j
 WORKSPACE := GOWORK='$(CURDIR)/tools/dev/go.work'
 ALL := ./... ./tools/dev/... ./examples/recipes/...
 
-LINTS := lint-code lint-modules lint-tools lint-console
+LINTS := lint-code lint-modules lint-console
 
 # GOGC trades memory for processor time.
-test race full lab soak-tests $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
+test race full lab slow soak-tests $(LINTS) lint-tools sim sim-gate saga-gate tools release-test: export GOGC ?= 400
 
 test-report:
 	@go -C tools/dev build -o ../../bin/testreport ./testreport
@@ -88,14 +88,17 @@ check: ## run the quick tests, lint and the full tests; needs Node 20
 	@scripts/check.sh test setup lint full lab
 
 check-slow: # the tests that `make check` leaves out; every night, and before a release
-	@scripts/check.sh race tools soak-tests saga-gate
+	@scripts/check.sh slow race lint-tools tools soak-tests saga-gate
 
-# Tests in which goroutines share most are marked with //test:race.
-MARKED = $(sort $(dir $(shell grep -rlx --include='*_test.go' //test:race .)))
+# The packages with a test that is marked with //test:$(1).
+marked = $(sort $(dir $(shell grep -rlx --include='*_test.go' //test:$(1) .)))
+
+slow: setup test-report # the tests that are marked with //test:slow
+	@$(call gotest,slow,test) -o .cache/tests/ -p 3 $(FLAGS) $(call marked,slow)
 
 # The race detector needs a build of its own. Without inlining and debug information, that takes 60 % of the time.
-race: test-postgres test-report # the marked tests, with the race detector; any other with PKG=./mesh RUN=Order
-	@$(call gotest,race,race) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(or $(PKG),./outbox $(MARKED))
+race: test-postgres test-report # the tests that are marked with //test:race, with the race detector; any other with PKG=./mesh RUN=Order
+	@$(call gotest,race,race) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(or $(PKG),./outbox $(call marked,race))
 
 # Packages start in this order, so that no long one is left to run alone.
 SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
@@ -105,16 +108,19 @@ TEST_FILES := -f '{{range .TestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}{{ra
 # The packages that have only quick tests. No build tag hides one of their files.
 ONLY_QUICK = $(shell go list -e -f '{{if not .IgnoredGoFiles}}{{.ImportPath}}{{end}}' $$($(QUICK)))
 
-full: test-postgres test-report # the tests that neither `make test` nor `make lab` runs
+quick-files:
 	@mkdir -p .cache
 	@go list -e $(TEST_FILES) $$($(QUICK)) >.cache/quick-files
-	@$(call gotest,rest,test) -o .cache/tests/ -p 3 $(FLAGS) $(filter-out $(ONLY_QUICK) $(LAB),$(call tested,$(SLOWEST) $(ALL)))
+
+# The tags are those of lint, which has already compiled the tests.
+full: test-postgres test-report quick-files # the tests that `make test`, `make lab` and `make slow` leave
+	@$(call gotest,rest,test) -tags full,soak -o .cache/tests/ -p 3 $(FLAGS) $(filter-out $(ONLY_QUICK) $(LAB),$(call tested,$(SLOWEST) $(ALL)))
 
 LAB = $(call tested,./internal/lab/...)
 
 # The drill and the simulator each fill two cores. Beside other tests they starve, and the drill's processes poll for longer.
-lab: test-postgres test-report # the laboratory's tests, one package at a time
-	@$(call gotest,all,test) -o .cache/tests/ -p 1 $(FLAGS) $(LAB)
+lab: test-postgres test-report quick-files # the laboratory's tests, one package at a time
+	@$(call gotest,rest,test) -tags full,soak -o .cache/tests/ -p 1 $(FLAGS) $(LAB)
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: # the tests of the program that builds releases, of the manifests, and of the program that writes the benchmarks
@@ -177,14 +183,14 @@ lint-code:
 	@test -z "$$(gofmt -l . | tee /dev/stderr)" || { echo "run gofmt -w on these files" >&2; exit 1; }
 	$(WORKSPACE) go vet -tags full,soak $(ALL)
 	$(WORKSPACE) go tool staticcheck -tags full,soak $(ALL)
-	go -C $(PEERS) vet ./...
 	@$(WORKSPACE) go run ./tools/dev/lint $$(find . -name '*.go' ! -path '*/.*' ! -path '*/node_modules/*')
 
 lint-modules:
 	for module in . tools tools/dev examples/recipes $(PEERS); do go -C $$module mod tidy -diff || exit 1; done
 	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev or examples/recipes raises a version that go.mod requires: use the same in all" >&2; exit 1; }
 
-lint-tools:
+lint-tools: # of the modules that `make tools` tests
+	go -C $(PEERS) vet ./...
 	go -C tools vet ./...
 	cd tools && "$$(go -C dev tool -n staticcheck)" ./...
 

@@ -375,6 +375,8 @@ func TestServersAwayAreNamedAndComeBack(t *testing.T) {
 
 // While Postgres is away, or takes no part in anything, lists end with a clear answer within the time of a request; they
 // work again by themselves.
+//
+//test:slow
 func TestPostgresAwayIsNamedAndComesBack(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

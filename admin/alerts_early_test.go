@@ -12,6 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
+//test:slow
 func TestOutageAlertsAfterTwoMinutes(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()

@@ -168,6 +168,7 @@ func (p *pagedMesh) scheduleBlocked() (id string) {
 	return id
 }
 
+//test:slow
 func TestCommandWithoutExecutorAndBlockedScheduledEventAlertOnce(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.refund("bank")
@@ -199,6 +200,7 @@ func TestCommandWithoutExecutorAndBlockedScheduledEventAlertOnce(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestPlannedWorkAndBriefProblemsDoNotAlert(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
@@ -224,6 +226,7 @@ func TestPlannedWorkAndBriefProblemsDoNotAlert(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestConditionsOfOtherSourcesAlertThere(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
@@ -281,6 +284,7 @@ func TestConditionsOfOtherSourcesAlertThere(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestProblemsOfSubscribersAlertOnce(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
@@ -306,6 +310,7 @@ func TestProblemsOfSubscribersAlertOnce(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestConsequencesOfAStoppedRelayDoNotAlert(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()()
@@ -319,6 +324,7 @@ func TestConsequencesOfAStoppedRelayDoNotAlert(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestFindingOfDoctorAlertsOnceForAllOutboxes(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
@@ -332,6 +338,7 @@ func TestFindingOfDoctorAlertsOnceForAllOutboxes(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestOutageOfPostgresAlertsOnce(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
@@ -355,6 +362,7 @@ func TestOutageOfPostgresAlertsOnce(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestIdleAdminServerWithARuleIsQuiet(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()

@@ -120,6 +120,7 @@ func TestSearchAndTraceCoverAllOutboxesAndNameTheMissing(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	t.Parallel()
 	servers, stopRelays := servedOutboxes(t, "shop", "billing")

@@ -19,6 +19,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestBacklogExplainsItself(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
@@ -59,6 +60,7 @@ func TestBacklogExplainsItself(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestSlotsThatAllHangGetANoticeWithinAMinute(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})

@@ -14,6 +14,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestCancelEndsOnlyItsRunAmongSeveralProcessesAndOutboxes(t *testing.T) {
 	t.Parallel()
 	servers, _ := servedOutboxes(t, "shop", "billing")

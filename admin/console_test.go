@@ -192,6 +192,8 @@ func TestFieldsAreHiddenInPayloads(t *testing.T) {
 }
 
 // The overview says what is the matter, to each as much as he may see, also when a server is away.
+//
+//test:slow
 func TestOverview(t *testing.T) {
 	t.Parallel()
 	env, server := meshtest.New(t), natstest.Child(t)
@@ -270,6 +272,8 @@ func TestPages(t *testing.T) {
 }
 
 // A cause about failing events has the counts of one type's failure groups, and leads to the console that opens its events.
+//
+//test:slow
 func TestCausesSumUpFailureGroups(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -197,6 +197,7 @@ func TestDroppedTypeIsListedOnce(t *testing.T) {
 	w.awaitCheck(request, "breaks", "order.placed: loyalty handles this type, which would no longer be written")
 }
 
+//test:slow
 func TestCheckDoubtsAHandlerThatTakesOnlyWrittenEventsOfAPublishedType(t *testing.T) {
 	w := newContractWorld(t)
 	w.env.Relay(outbox.RelayConfig{})

@@ -200,6 +200,7 @@ func TestRenameThatOnlyLateMayReadIsAWarning(t *testing.T) {
 	wantWarnings(flowFile(renamed), `paid: flow-order reads "amount" (integer), which is not written, if its Late decodes the event`)
 }
 
+//test:slow
 func TestMoreOpenFlowsThanAreTriedCannotTell(t *testing.T) {
 	w := newContractWorld(t)
 	pgtest.Fill(t, w.env.Pool, 100_001, `insert into mesh.flow (id, definition, aggregate_id, trace_id, state, step, since, data, progress, history)

@@ -83,6 +83,8 @@ func (f form) vary(r *rand.Rand) form {
 }
 
 // The oracle really decodes. Each draw has a type and consumers of its own, in one mesh.
+//
+//test:slow
 func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 	w := newContractWorld(t)
 	bucket, verdicts := kv.Open(w.mesh.JetStream(), w.mesh.Names.FloorsBucket()), map[client.ContractVerdict]int{}

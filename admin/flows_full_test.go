@@ -119,6 +119,7 @@ func TestOperatorsActOnFlows(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestEachDeathOfAFlowIsNotified(t *testing.T) {
 	t.Parallel()
 	env, shop := openFlowShop(t)

@@ -56,6 +56,7 @@ func TestExportsAndSearchesHideFieldsInErrors(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestTenantDoesNotSeeAnOperatorsNameOrReasonWithoutNATS(t *testing.T) {
 	t.Parallel()
 	env, child := onChildNATS(t)

@@ -51,6 +51,7 @@ func (s *server) requestCopies(filter string, meanwhile func()) (answer client.B
 	return answer
 }
 
+//test:slow
 func TestImportBehindABacklogIsSelectedByItsTimeOfPublication(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -167,6 +168,7 @@ func TestSkipNamesWhatItDoesNotStop(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestWaitingEventsNameTheLimitAndTheSkippedHandler(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -211,6 +213,7 @@ func TestWaitingEventsNameTheLimitAndTheSkippedHandler(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestPayloadSearchFindsOnlyWhatTheCallerMaySee(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -92,6 +92,7 @@ func TestHandlerOfAPublishedTypeThatDoesNotSubscribeIsNamed(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestHandlerThatMissesAPublishedTypeIsNamedBesideWorkingOnes(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

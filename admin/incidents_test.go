@@ -64,6 +64,7 @@ func TestHandlersWithoutTheirDatabaseAreAnOutage(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestHandlersThatFinishNothingAndTypesWithoutAHandlerNeedAPerson(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
@@ -85,6 +86,7 @@ func TestHandlersThatFinishNothingAndTypesWithoutAHandlerNeedAPerson(t *testing.
 	})
 }
 
+//test:slow
 func TestLongJobsWithAQueueNeedAPersonOnlyOnceTheyTimeOut(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
@@ -107,6 +109,7 @@ func TestLongJobsWithAQueueNeedAPersonOnlyOnceTheyTimeOut(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestLongJobExplainsOnlyTheWaitsThatItCauses(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
@@ -159,6 +162,7 @@ func TestRelayThatCannotMoveScheduledEventsTellsWhy(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestRetryingEventNeitherHidesABacklogNorCountsAsOne(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
@@ -322,6 +326,7 @@ func TestHandlersWhoseDatabaseRefusesNotesTellWhyAndSpendNoAttempt(t *testing.T)
 	}
 }
 
+//test:slow
 func TestReceiverThatGetsNoAlertIsNamed(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

@@ -65,6 +65,7 @@ func (o *jobsOutbox) expect(id string, want client.JobResult) {
 	}
 }
 
+//test:slow
 func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
 	t.Parallel()
 	shop := newJobsOutbox(t, meshtest.New(t))

@@ -80,6 +80,8 @@ func getJob(tb testing.TB, s *jobsServer, id string) client.Job {
 }
 
 // The process that works on a job is killed in the middle; two others are there. Meanwhile other events fail.
+//
+//test:slow
 func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)

@@ -15,6 +15,8 @@ import (
 )
 
 // Whoever guesses tokens while NATS hangs does not keep the others out.
+//
+//test:slow
 func TestStrangersLeaveRoomForOthers(t *testing.T) {
 	t.Parallel()
 	child := natstest.Child(t)

@@ -138,6 +138,8 @@ func TestLoginsWhileNATSIsDown(t *testing.T) {
 }
 
 // A NATS that hangs is slow at first, and down once it has answered nothing for long. Postgres is read all the while.
+//
+//test:slow
 func TestReadsWhileNATSHangs(t *testing.T) {
 	t.Parallel()
 	env, child := onChildNATS(t)

@@ -12,6 +12,8 @@ import (
 )
 
 // The first relay gives a database made from a template a new id. The id from before must not show up as another outbox.
+//
+//test:slow
 func TestOutboxIsListedOnceWhenAdminStartsFirst(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

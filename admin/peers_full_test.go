@@ -139,6 +139,7 @@ func TestOtherOutboxChecksTheCaller(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestOutboxesThatDoNotAnswerAreNamed(t *testing.T) {
 	t.Parallel()
 	shop := serve(t, meshtest.New(t), outboxNamed("shop"))

@@ -47,6 +47,7 @@ func (o *onCall) stalledEvents() (consumers []string) {
 	return consumers
 }
 
+//test:slow
 func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})

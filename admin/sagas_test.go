@@ -150,6 +150,8 @@ func TestSagas(t *testing.T) {
 
 // A saga that dies stays as it is, is handed to whoever handles mesh.saga.dead, and told to a rule's receivers once, by whichever of two
 // admin servers sees it. Replayed in vain it dies another death; replayed when its cause is mended it is undone.
+//
+//test:slow
 func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

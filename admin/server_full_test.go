@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 )
 
+//test:slow
 func TestEachOperationAsksForItsPermission(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))
@@ -88,6 +89,8 @@ func TestProbesNeedNoHost(t *testing.T) {
 }
 
 // A client that does not go on is cut off; others are answered meanwhile.
+//
+//test:slow
 func TestSlowClientIsCutOff(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))

@@ -133,6 +133,7 @@ func TestCountsEqualListsWhileEventsWait(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestHangingHandlersShowAsRunning(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -248,6 +249,7 @@ func TestSkippedWaitingEventsNeverRun(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestSkipSaysHowManyEventsALaggingSubscriberLacks(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -273,6 +275,7 @@ func TestSkipSaysHowManyEventsALaggingSubscriberLacks(t *testing.T) {
 	s.awaitStates("prices", client.EventCounts{Skipped: 6}, "")
 }
 
+//test:slow
 func TestOverviewCountsTheBacklogWithoutNATS(t *testing.T) {
 	t.Parallel()
 	env, child := onChildNATS(t)

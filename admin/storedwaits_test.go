@@ -224,6 +224,7 @@ func TestLongRetryThatMeetsAnOldProcessIsNoMissingHandler(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestSlowRollingDeployOfANewHandlerCallsNobody(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

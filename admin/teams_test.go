@@ -181,6 +181,7 @@ func (w *twoTeams) othersState() (state []string) {
 	return state
 }
 
+//test:slow
 func TestNoOperationShowsOrChangesAnotherTeamsRecords(t *testing.T) {
 	t.Parallel()
 	w := newTwoTeams(t)
@@ -236,6 +237,7 @@ func TestNoOperationShowsOrChangesAnotherTeamsRecords(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestTeamMendsItsOwnFailuresInEveryOutbox(t *testing.T) {
 	t.Parallel()
 	w := newTwoTeams(t)

@@ -25,6 +25,7 @@ func TestRevocationInPostgresCountsWhileNATSIsUp(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestDeletedTokenStaysInvalidWhileNATSIsDown(t *testing.T) {
 	t.Parallel()
 	env, child := onChildNATS(t)

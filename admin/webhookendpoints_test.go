@@ -25,6 +25,8 @@ import (
 
 // Endpoints are made, read, changed at the version that was seen, tried, disabled, enabled, given a new secret, sent one event again, and
 // removed with their queue; all of it is in the audit log, and nobody sees a secret.
+//
+//test:slow
 func TestWebhookEndpoints(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

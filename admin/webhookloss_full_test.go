@@ -215,6 +215,7 @@ func TestRestartOfNATSRepeatsNoWebhook(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestRestartOfNATSRepeatsNoDiscardedWebhookNorItsSuccessor(t *testing.T) {
 	t.Parallel()
 	l := newLossyStore(t)
@@ -272,6 +273,8 @@ func TestLossNamesAQuietOutboxUntilItIsForgotten(t *testing.T) {
 }
 
 // Only a failed request shows the restart of a server that is not the connection's, and a stopped admin server makes none.
+//
+//test:slow
 func TestNewAdminServerFindsALossOnAnotherNATSServer(t *testing.T) {
 	t.Parallel()
 	cluster, ctx := natstest.Cluster(t), t.Context()
@@ -310,6 +313,7 @@ func TestNewAdminServerFindsALossOnAnotherNATSServer(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestLostStoreGetsItsEndpointsAndTheirEventsBack(t *testing.T) {
 	t.Parallel()
 	l := newLossyStore(t)

@@ -32,6 +32,7 @@ func awaitEndpointCause(s *server, endpoint, text string) {
 	})
 }
 
+//test:slow
 func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -102,6 +103,7 @@ func writeAfterTheGap(t *testing.T, env *meshtest.Env) string {
 	return writeOrders(env, 1)[0]
 }
 
+//test:slow
 func TestRefillEndsOnTheNewestEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -183,6 +185,8 @@ func TestEndpointEndsOnTheNewestEventAfterTheRouterRepeatsOne(t *testing.T) {
 }
 
 // No router runs, so the events after the gap have not reached the queue.
+//
+//test:slow
 func TestRefillPassesNoEventThatAwaitsTheRouter(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -222,6 +226,7 @@ func TestRefillPassesNoEventThatAwaitsTheRouter(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestFullQueueKeepsItsOrderWhileEventsGoOn(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

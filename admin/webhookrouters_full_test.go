@@ -36,6 +36,7 @@ func publishOrder(t *testing.T, env *meshtest.Env) (id string) {
 	return id
 }
 
+//test:slow
 func TestEndpointMissesNothingWhileItsProcessIsDown(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

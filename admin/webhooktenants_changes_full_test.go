@@ -161,6 +161,7 @@ func TestMissedEventsAreReportedUntilEveryOutboxHasResentThem(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestEndpointThatMissesATenantsEventAlerts(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()

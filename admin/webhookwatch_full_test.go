@@ -133,6 +133,7 @@ func loseWebhooks(t *testing.T, env *meshtest.Env) {
 	meshtest.On(t, env.Pool, env.NC)
 }
 
+//test:slow
 func TestPhysicalCloneRestoresNoEndpointByItself(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {

@@ -16,6 +16,8 @@ import (
 )
 
 // Whatever there is in the table, a look reads a bounded part of it, through indexes.
+//
+//test:slow
 func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))

@@ -125,6 +125,8 @@ func cellsOf[Tx any](driver string, base outbox.Client[Tx]) (cells []cell) {
 }
 
 // Each cell handles an event, and after a restart a second one.
+//
+//test:slow
 func TestEveryDriverSchemaRouteAndBatch(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -26,6 +26,7 @@ insert into mesh.scheduled (id, not_before, consumer, event_type, aggregate_type
 select gen_random_uuid(), now() + interval '1 day', consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id
 from mesh.outbox where seq <= 14`
 
+//test:slow
 func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)

@@ -132,6 +132,8 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 }
 
 // What had failed before the table of failures was made is in it, too.
+//
+//test:slow
 func TestMigrateTakesOverFailures(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
@@ -188,6 +190,7 @@ func indexedSuccesses(t *testing.T, setup string) int {
 	return updated - hot
 }
 
+//test:slow
 func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))

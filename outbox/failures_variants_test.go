@@ -56,6 +56,8 @@ func TestVariantsKeepStatusCodesInPostgresAndInGo(t *testing.T) {
 }
 
 // Half of the failures were stored before the schema had variants.
+//
+//test:slow
 func TestStoredAndNewFailuresHaveVariantsAndAreSearched(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))

@@ -10,6 +10,7 @@ import (
 	"jetmesh/outbox/internal/testkit/fixture"
 )
 
+//test:slow
 func TestMigrationDropsSamplesOfContent(t *testing.T) {
 	t.Parallel()
 	conn, ctx := connect(t, pgtest.URL(t, nil)), t.Context()

@@ -47,6 +47,7 @@ func TestMigrationsStartedAtOnceApplyOnce(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestMigrateUpDownUpAndBySQL(t *testing.T) {
 	t.Parallel()
 	conn := connect(t, pgtest.URL(t, nil))

@@ -76,6 +76,7 @@ func expectIndexes(t *testing.T, pool *pgxpool.Pool, wantMissing int) {
 	}
 }
 
+//test:slow
 func TestMigrationsThroughATransactionPoolerLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
 	direct := pgtest.Pool(t, nil)

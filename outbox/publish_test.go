@@ -305,6 +305,7 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 const writerGrants = `create role %[1]s; grant usage on schema shop to %[1]s; grant select on shop.meta to %[1]s;
 	grant select, insert on shop.outbox to %[1]s; grant select, insert, update, delete on shop.scheduled to %[1]s`
 
+//test:slow
 func TestMigrationGrantsPublishingToWriters(t *testing.T) {
 	t.Parallel()
 	ctx, conn, schema := t.Context(), connect(t, pgtest.URL(t, nil)), outbox.Schema("shop")

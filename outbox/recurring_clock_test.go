@@ -106,6 +106,7 @@ func TestScheduleIsNamedIfItsEarlyEventCanBePurgedBeforeItsTime(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestSkipUnsettledDoesNotWaitForAnEarlyEvent(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {

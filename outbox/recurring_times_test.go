@@ -226,6 +226,7 @@ func TestPauseKeepsOverdueTimesThroughAChangeAndBeforeAnyRelay(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {

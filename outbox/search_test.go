@@ -17,6 +17,8 @@ import (
 )
 
 // However few rows a page may look at, the pages together show every match once, newest first.
+//
+//test:slow
 func TestShortPagesTogetherShowEverything(t *testing.T) {
 	for _, dropped := range []string{"", "drop index mesh.outbox_kind", "drop index mesh.outbox_tracked_type"} { // it is built late
 		showsEverything(t, dropped)

@@ -257,6 +257,7 @@ func TestScheduleCountsFromTheCall(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestTenThousandSchedulesThatAreDueAtOnce(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

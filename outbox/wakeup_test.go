@@ -100,6 +100,8 @@ func countWakeUps(t *testing.T, pool *pgxpool.Pool, do func() error) (n int) {
 
 // Commits that notify take turns, so at 40 ms each they never exceed 25 a second. The relay's own commits stay fast here,
 // so it must notice the queue.
+//
+//test:slow
 func TestWritersWithSlowCommitsStopNotifying(t *testing.T) {
 	t.Parallel()
 	const writers, each = 16, 20
@@ -130,6 +132,8 @@ func TestWritersWithSlowCommitsStopNotifying(t *testing.T) {
 }
 
 // The relay times commits by its lease's renewals. If it counted their statement too, one event would be too many here.
+//
+//test:slow
 func TestWritersKeepNotifyingWhileOnlyTheRenewalsStatementIsSlow(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

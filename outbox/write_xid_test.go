@@ -49,6 +49,8 @@ func TestTransactionHasItsIDBeforeItDrawsANumber(t *testing.T) {
 
 // Open transactions may have higher ids than the xmax of a snapshot, which is one past the highest that ended. One that was
 // forgotten for that had its first event lie in the table until the next relay began, and later ones overtook it.
+//
+//test:slow
 func TestOpenTransactionAboveAllThatEndedIsRemembered(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -209,6 +209,7 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestWriteFunctionInAnUpgradedSchemaWithAServicesGrants(t *testing.T) {
 	t.Parallel()
 	ctx, conn, schema := t.Context(), connect(t, pgtest.URL(t, nil)), outbox.Schema("shop")

@@ -3,7 +3,8 @@
 #
 #   all    every test
 #   race   the tests that are marked with //test:race
-#   rest   the tests outside the files that .cache/quick-files lists
+#   slow   the tests that are marked with //test:slow
+#   rest   the tests that are not slow, not of the soak tier, and not in the files that .cache/quick-files lists
 #
 # It chooses them in the package's folder, because tests of two packages may have the same name.
 set -eu
@@ -15,7 +16,7 @@ JETMESH_TEST_SCRIPTS=$(dirname "$0") # with these, a test installs the programs 
 export JETMESH_TEST_SCRIPTS
 unset GOWORK # some tests run the go command in other modules
 
-marked() { sed -n '/^\/\/test:race$/{n;p;}' ./*_test.go; }
+marked() { sed -n "\|^//test:$1\$|,/^func /p" ./*_test.go; }
 quick() {
 	for file in *_test.go; do
 		if grep -Fqx "$PWD/$file" "$JETMESH_TEST_SCRIPTS/../.cache/quick-files"; then
@@ -26,7 +27,7 @@ quick() {
 names() { sed -En 's/^func ((Test|Example|Fuzz)[^(]*)\(.*/\1/p' | paste -s -d '|' -; }
 
 case $part in
-race) set -- "-test.run=^($(marked | names))\$" "$@" ;;
-rest) set -- "-test.skip=^($(quick | names))\$" "$@" ;;
+race | slow) set -- "-test.run=^($(marked "$part" | names))\$" "$@" ;;
+rest) set -- "-test.skip=^(TestSoak.*|$({ marked slow && quick; } | names))\$" "$@" ;;
 esac
 exec "$binary" "$@"

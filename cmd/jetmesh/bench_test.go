@@ -72,6 +72,7 @@ func (c *benchChild) checkClean(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestBenchReportsEveryFigure(t *testing.T) {
 	t.Parallel()
 	got := runBench(t, "--events", "2000", "--rate", "20", "--seconds", "1", "--silence", "1s")
@@ -178,6 +179,7 @@ func TestBenchRefusesAPostgresThatForgets(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestInterruptedBenchLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS == "windows" {

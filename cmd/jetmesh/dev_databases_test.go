@@ -26,6 +26,7 @@ import (
 	"jetmesh/outbox/service"
 )
 
+//test:slow
 func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
 	t.Parallel()
 	admin, data := "127.0.0.1:"+strconv.Itoa(freeport.Take()), clitest.PreparedDir(t)
@@ -62,6 +63,7 @@ func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestDevOutlivesADatabaseThatIsCreatedAgain(t *testing.T) {
 	t.Parallel()
 	admin := "127.0.0.1:" + strconv.Itoa(freeport.Take())

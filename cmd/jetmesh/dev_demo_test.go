@@ -21,6 +21,8 @@ import (
 )
 
 // The demo shows every state that it lists, by the command that it names, and at its end the books balance.
+//
+//test:slow
 func TestDemoShowsEveryState(t *testing.T) {
 	t.Parallel()
 	admin := "127.0.0.1:" + strconv.Itoa(freeport.Take())

@@ -200,6 +200,8 @@ func (d *drilledAPI) checkBatch(k drilledKind, ids []string, job string) {
 
 // Everything that an operator does with events and commands, over HTTP against a running `jetmesh dev`: single ones and batches,
 // against handlers and against each other, and over a kill in mid-batch.
+//
+//test:slow
 func TestDrillOverHTTPAgainstDev(t *testing.T) {
 	t.Parallel()
 	data, nats, api := clitest.PreparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())

@@ -22,6 +22,7 @@ import (
 	"jetmesh/mesh"
 )
 
+//test:slow
 func TestDevBooksOrdersAndKeepsThemOverARestart(t *testing.T) {
 	t.Parallel()
 	data, port := clitest.DataDir(t), strconv.Itoa(freeport.Take())
@@ -108,6 +109,7 @@ func messages(t *testing.T, url string) uint64 {
 	return stream.CachedInfo().State.Msgs
 }
 
+//test:slow
 func TestDevKeepsOthersOutAndServesOtherPrograms(t *testing.T) {
 	t.Parallel()
 	data, port := clitest.PreparedDir(t), strconv.Itoa(freeport.Take())

@@ -17,6 +17,8 @@ import (
 )
 
 // A relay that works and one that stands by are ready; without NATS neither is, and metrics are answered all the same.
+//
+//test:slow
 func TestServeAnswersMetricsAndProbes(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
@@ -63,6 +65,8 @@ func TestServeThatCannotListenSaysSo(t *testing.T) {
 }
 
 // The example service's handlers are shown by dev, and an address that is taken is no reason not to begin, unless it was given.
+//
+//test:slow
 func TestDevAnswersMetrics(t *testing.T) {
 	t.Parallel()
 	first := clitest.StartDev(t, nil, "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "50", "--listen", "127.0.0.1:0")

@@ -23,9 +23,22 @@ func testsOfPromises(t *testing.T) string {
 	return string(readFile(t, "testdata/promises.md"))
 }
 
+// slowTests returns the names of the tests that only make slow runs.
+func slowTests(t *testing.T) map[string]bool {
+	t.Helper()
+	marked, names := regexp.MustCompile(`(?m)^//test:slow\n(?://.*\n)*func (\w+)`), map[string]bool{}
+	walk(t, ".go", func(_, text string) {
+		for _, match := range marked.FindAllStringSubmatch(text, -1) {
+			names[match[1]] = true
+		}
+	})
+	return names
+}
+
 func TestEachPromiseHasATest(t *testing.T) {
 	t.Parallel()
 	tested := testsOfPromises(t)
+	slow := slowTests(t)
 	link := regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
 	bold := regexp.MustCompile(`(?m)^\*\*(.+?)\*\*`).FindAllStringSubmatch(promises(t), -1)
 	for _, match := range bold {
@@ -35,7 +48,7 @@ func TestEachPromiseHasATest(t *testing.T) {
 		if first := citation.FindStringSubmatch(lines); first == nil || first[1] == "" {
 			t.Errorf("testdata/promises.md names no package and test under the heading %q", promise)
 		}
-		if !slices.ContainsFunc(citation.FindAllStringSubmatch(lines, -1), func(m []string) bool { return !strings.HasPrefix(m[2], "TestSoak") }) {
+		if !slices.ContainsFunc(citation.FindAllStringSubmatch(lines, -1), func(m []string) bool { return !strings.HasPrefix(m[2], "TestSoak") && !slow[m[2]] }) {
 			t.Errorf("make check runs none of the tests of %q", promise)
 		}
 	}

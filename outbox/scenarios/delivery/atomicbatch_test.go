@@ -79,6 +79,7 @@ func checkPlaces(t *testing.T, env *meshtest.Env, want int) (inBatches int) {
 // One message that the stream has already is enough for the server to refuse a batch.
 //
 //test:race
+//test:slow
 func TestBacklogGoesByAtomicBatches(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

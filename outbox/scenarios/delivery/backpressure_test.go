@@ -204,6 +204,7 @@ func TestEventThatIsSettledUnackedIsNotPublishedAgain(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestStopDoesNotWaitForNATSThatHangs(t *testing.T) {
 	t.Parallel()
 	env, server := fixture.OnChild(t)

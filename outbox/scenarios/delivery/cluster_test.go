@@ -291,6 +291,7 @@ type clusterFault struct {
 	inject func(t *testing.T)
 }
 
+//test:slow
 func TestChainOnACluster(t *testing.T) {
 	t.Parallel()
 	c := newChain(t)

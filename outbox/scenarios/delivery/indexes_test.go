@@ -19,6 +19,8 @@ import (
 
 // Postgres knows that next to no row is pending and that most statements concern few rows; what it guesses wrong makes it read
 // the whole table, again and again, and every event wait for that.
+//
+//test:slow
 func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

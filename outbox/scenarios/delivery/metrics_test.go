@@ -204,6 +204,8 @@ func TestOldTransactionsAreTold(t *testing.T) {
 }
 
 // The relay lists all subscriptions anyway: a scrape asks the server for none of them.
+//
+//test:slow
 func TestScrapeOfManySubscriptionsAsksForNone(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -289,6 +291,7 @@ func TestMetricsTellWhoseDuplicatesWere(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestScrapeGoesWithoutAPostgresThatIsAway(t *testing.T) {
 	t.Parallel()
 	pg := meshtest.NewPostgres(t)

@@ -168,6 +168,8 @@ func TestRowsOfAnAggregateReachTheStreamInTheOrderOfTheirCommits(t *testing.T) {
 }
 
 // A number that comes late, and the next one right behind it.
+//
+//test:slow
 func TestLateRowGoesBeforeTheNextOfItsAggregate(t *testing.T) {
 	t.Parallel()
 	var s fixture.Sink
@@ -225,6 +227,8 @@ func testLateRows(t *testing.T, s *fixture.Sink, consumer string, subs ...mesh.S
 }
 
 // Publishes fail in the middle of the load: the server is killed.
+//
+//test:slow
 func TestPublishErrorsKeepTheOrderOfAnAggregate(t *testing.T) {
 	t.Parallel()
 	env, server := fixture.OnChild(t)

@@ -207,6 +207,7 @@ func TestPurgeLeavesOutWhatSomebodyHolds(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestPurgeWhileWritersWrite(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -81,6 +81,8 @@ func (p *plan) reads() float64 {
 }
 
 // What waits, has failed or is done costs a relay nothing, though Postgres believes that the table is small: see alongIndexes.
+//
+//test:slow
 func TestRelayReadsNoMoreOfALargeTableThanItNeeds(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -69,6 +69,8 @@ func TestRelayWithoutARightTellsWhy(t *testing.T) {
 }
 
 // A commit that waits for a synchronous standby keeps its lock in the same way.
+//
+//test:slow
 func TestRelayWhoseLeaseHangsIsNotReady(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {

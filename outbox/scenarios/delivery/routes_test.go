@@ -14,6 +14,8 @@ import (
 )
 
 // Rows of an owner that lags wait in the table, and disturb nobody.
+//
+//test:slow
 func TestRowsWaitForAnOwnerThatLags(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

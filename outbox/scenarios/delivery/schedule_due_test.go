@@ -59,6 +59,7 @@ func expectOutboxKeys(t *testing.T, e *meshtest.Env, want []string) {
 	}
 }
 
+//test:slow
 func TestOpenTransactionDelaysOnlyTheDueEventsWhoseKeysItWrote(t *testing.T) {
 	t.Parallel()
 	e, past := meshtest.New(t), time.Now().Add(-time.Hour)
@@ -107,6 +108,7 @@ func TestEqualTimesKeepTheOrderOfWriting(t *testing.T) {
 	expectOutboxKeys(t, e, slices.Concat([]string{"earlier"}, want, keys))
 }
 
+//test:slow
 func TestDueEventsWithTakenKeysKeepTheirTimeAndStarveNobody(t *testing.T) {
 	t.Parallel()
 	e, at := meshtest.New(t), time.Now().Add(-time.Hour).Truncate(time.Second)
@@ -151,6 +153,7 @@ func TestLockedOutboxKeepsTheOrderOfDueEvents(t *testing.T) {
 	expectOutboxKeys(t, e, append([]string{"first"}, keys...))
 }
 
+//test:slow
 func TestEventsScheduledAtSchema13StayFirstAndOldGrantsSuffice(t *testing.T) {
 	t.Parallel()
 	e, at := meshtest.New(t), time.Now().Add(-time.Hour).Truncate(time.Second)

@@ -136,6 +136,8 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 }
 
 // A relay's user needs the right to insert events only for scheduled ones, and so may lack it.
+//
+//test:slow
 func TestScheduledEventsWaitForARelayWithoutTheGrant(t *testing.T) {
 	t.Parallel()
 	e, ctx := meshtest.New(t), t.Context()

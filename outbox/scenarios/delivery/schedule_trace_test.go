@@ -11,6 +11,7 @@ import (
 	"jetmesh/outbox/internal/testkit/fixture"
 )
 
+//test:slow
 func TestScheduledEventsAreFoundByTraceWithoutAScan(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -81,6 +81,8 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 }
 
 // What an operator does counts by the subscription's number of retries, and the row says who works on an event for long.
+//
+//test:slow
 func TestOperatorsKnowTheSubscription(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

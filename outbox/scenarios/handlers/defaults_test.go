@@ -171,6 +171,8 @@ func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
 }
 
 // A restarted process does not know yet whose calls hang. The subscriber "some" calls out for every third event.
+//
+//test:slow
 func TestQuickSubscriberWaitsOnlyOnceAfterARestartInAHang(t *testing.T) {
 	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)

@@ -24,6 +24,7 @@ func writeForTenant(env *meshtest.Env, n int, consumer, tenant string) {
 	env.Write(slices.Repeat([]mesh.Event{e}, n)...)
 }
 
+//test:slow
 func TestTenantThatHangsInTwoSubscribersLeavesThePoolToOthers(t *testing.T) {
 	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		const timeout = 30 * time.Second

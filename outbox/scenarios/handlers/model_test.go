@@ -375,6 +375,7 @@ func checkModel(t *testing.T, checks, steps string) {
 // No other test that runs beside others uses rapid, whose flags are everybody's.
 //
 //test:race
+//test:slow
 func TestModelOfFailures(t *testing.T) {
 	t.Parallel()
 	checkModel(t, "14", "20")

@@ -21,6 +21,8 @@ import (
 )
 
 // The handlers' database stops while each batch is running, and before the single event is written.
+//
+//test:slow
 func TestOutageOfTheHandlersDatabaseCostsNoAttempt(t *testing.T) {
 	t.Parallel()
 	env, server := meshtest.New(t), meshtest.NewPostgres(t)

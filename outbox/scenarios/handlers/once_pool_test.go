@@ -191,6 +191,7 @@ func TestPanicInAWrappersBeginFailsTheAttempt(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestOnceWorksForAUserWhoMayOnlyInsertNotes(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t) // roles belong to the whole server
@@ -285,6 +286,7 @@ func TestShutdownHandsBackEventsThatWaitForAConnection(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestEventSkippedWhileItWaitsForAConnectionIsNotHandled(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
@@ -360,6 +362,8 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 }
 
 // Otherwise all that wait would start at once when a connection is free.
+//
+//test:slow
 func TestEventsReserveNoRateWhileOneWaitsForAConnection(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
@@ -381,6 +385,8 @@ func TestEventsReserveNoRateWhileOneWaitsForAConnection(t *testing.T) {
 }
 
 // The rate allows one start in this test, which must go to the second event.
+//
+//test:slow
 func TestEventThatWaitedForAConnectionInVainUsesNoRate(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)

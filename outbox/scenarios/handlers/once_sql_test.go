@@ -132,6 +132,8 @@ func TestOnceSQLWaitsForAConnectionWithoutAnAttempt(t *testing.T) {
 }
 
 // The retried events have failure records, which report their successes again without a run of the handler.
+//
+//test:slow
 func TestSQLEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)

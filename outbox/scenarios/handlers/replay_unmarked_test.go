@@ -13,6 +13,8 @@ import (
 )
 
 // Replays whose rows cannot be marked do not stand before the others, of which one look reads only so many.
+//
+//test:slow
 func TestReplaysPassThoseThatAreNotMarkedYet(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

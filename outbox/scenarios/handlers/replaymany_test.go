@@ -62,6 +62,7 @@ func replayed(results []outbox.Replayed) (n int) {
 	return n
 }
 
+//test:slow
 func TestManyAreReplayedAtOnce(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -129,6 +130,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 }
 
 //test:race
+//test:slow
 func TestOfReplaysAndSkipsThatMeetOneWins(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -189,6 +191,8 @@ func TestOfReplaysAndSkipsThatMeetOneWins(t *testing.T) {
 
 // An operator dies between records and rows: the relay lets the rows follow, and the same call repeated finds
 // everything done.
+//
+//test:slow
 func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 	for _, repeated := range []bool{false, true} {
 		t.Run(fmt.Sprint("repeated ", repeated), func(t *testing.T) {

@@ -144,6 +144,7 @@ func TestRetryForOutlastsAnOutage(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestWhatEndsRetryFor(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {

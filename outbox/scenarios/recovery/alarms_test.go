@@ -146,6 +146,7 @@ func (f *restoredFlows) flowProblems() (problems []string) {
 	return problems
 }
 
+//test:slow
 func TestAnswersThatOvertakeTheirFlowsStartRaiseNoAlert(t *testing.T) {
 	withFlows(t, []flow.Step[int]{reserveStep, chargeStep}, func(f *restoredFlows) {
 		f.bank.Handle(f.participants()...)

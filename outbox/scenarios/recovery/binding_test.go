@@ -425,6 +425,7 @@ func TestDumpFromBeforeTheBindingWaitsBesideItsOriginal(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestDumpTakesOverInARollingDeploy(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -438,6 +439,7 @@ func TestDumpTakesOverInARollingDeploy(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestDumpBesideItsOriginalWaitsUntilItIsAdopted(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -479,6 +481,7 @@ func TestDetachedCloneIsAFurtherDatabase(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestProcessesGoOnWhenTheirPoolsAreSwitchedToACopy(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

@@ -53,6 +53,7 @@ func TestCommandsOfAClashArrive(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestCommandUnderAPurgedKeyIsAClashThatAReplayRuns(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		f.execute()

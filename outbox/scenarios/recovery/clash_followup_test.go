@@ -133,6 +133,7 @@ func TestFollowUpsOfAClashArriveThroughFurtherHandlers(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestEventsOfAClashArriveHoweverTheyAreNamed(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		f.start(f.mailer(), f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error {
@@ -172,6 +173,7 @@ func TestScheduledEventOfAClashIsFoundByItsWritersKey(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestFlowOfAClashWaitsForTheEndOfTheEarlierFlow(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		pack := flow.Request[string, flow.None]{Consumer: "depot", Type: "pack"}

@@ -75,6 +75,7 @@ func TestPurgedKeyIsAClashOrALoggedRepeat(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestKeyFromAnotherOutboxIsARepeatWhateverItsPayload(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

@@ -45,6 +45,7 @@ func (f followUps) invoice(ctx context.Context, tx pgx.Tx, order string) error {
 	return errors.Join(inSQL, cashback, f.write(ctx, tx, mail("invoice", order)))
 }
 
+//test:slow
 func TestLostKeyOfAnotherTenantRunsByItself(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		commands := f.execute()
@@ -280,6 +281,7 @@ func TestFlowOfALostIDWaitsForTheEndOfAnotherTenantsFlow(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestScheduleOfALostIDIsAClashUntilAnotherTenantsIsRemoved(t *testing.T) {
 	withFollowUps(t, func(f followUps) {
 		f.start(f.onOrder(func(ctx context.Context, tx pgx.Tx, order string) error {

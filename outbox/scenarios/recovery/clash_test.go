@@ -169,6 +169,7 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestReplayOfAClashOutlastsFailedAttempts(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -208,6 +209,8 @@ func TestStoredNoteWithoutChecksumsMakesNoClash(t *testing.T) {
 }
 
 // Billing numbers its invoices, and writes each in two steps. After its restore, both events get new ids and payloads.
+//
+//test:slow
 func TestEventThatHandlersWriteAgainKeepsItsActionAndIsNoClash(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

@@ -108,6 +108,7 @@ func TestRepairBringsBackWhatOnExhaustedDid(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestRelayBringsBackWhatOnExhaustedDidInItsOwnDatabase(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)

@@ -141,6 +141,8 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 }
 
 // A backup that is put in place of the database is on the same timeline, and behind what NATS has noted.
+//
+//test:slow
 func TestEffectsThatARestoredBackupLacksAreHadAgain(t *testing.T) {
 	t.Parallel()
 	server := meshtest.NewPostgres(t)
@@ -320,6 +322,8 @@ func TestUnconfirmedCheckpointIsNotTakenForDataLoss(t *testing.T) {
 
 // A command reports its end once. If the standby lacks that report, the row would stay open for a year, and a later
 // loss of NATS would execute the command again.
+//
+//test:slow
 func TestUnfinishedCommandsAreCheckedAgainAfterAFailover(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPair(t)

@@ -235,6 +235,7 @@ func TestRestoredFlowStaysUndone(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestEventThatComesDuringTheRepairDoesNotReviveAnUndoneFlow(t *testing.T) {
 	withFlows(t, []flow.Step[int]{chargeStep, flow.Await[int](shipped).Within(20 * time.Second)}, func(f *restoredFlows) {
 		f.runner.Late = func(context.Context, pgx.Tx, flow.Flow[int], flow.Late) error { return nil }
@@ -251,6 +252,7 @@ func TestEventThatComesDuringTheRepairDoesNotReviveAnUndoneFlow(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestRestoredFlowIsRemindedOfAnUnfinishedUndo(t *testing.T) {
 	withFlows(t, []flow.Step[int]{chargeStep}, func(f *restoredFlows) {
 		f.slowCharges.Store(true)
@@ -277,6 +279,8 @@ func TestRestoredFlowIsRemindedOfAnUnfinishedUndo(t *testing.T) {
 }
 
 // A participant in another language need not repeat its answers.
+//
+//test:slow
 func TestRestoredFlowNeedsNoAnswerAThirdTime(t *testing.T) {
 	withFlows(t, []flow.Step[int]{reserveStep, chargeStep}, func(f *restoredFlows) {
 		stopBank := f.openAtTheBackup()

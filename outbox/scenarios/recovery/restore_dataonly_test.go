@@ -124,6 +124,7 @@ func TestDataOnlyRestoreIsRecoveredFrom(t *testing.T) {
 	d.requireRecovery()
 }
 
+//test:slow
 func TestRestoreUnderARunningRelayIsRecoveredFrom(t *testing.T) {
 	t.Parallel()
 	d := newDumped(t)

@@ -21,6 +21,8 @@ import (
 )
 
 // No relay runs between the backup and its restore, so the WAL position gives no sign.
+//
+//test:slow
 func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
@@ -55,6 +57,8 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 }
 
 // Their outcomes name no inbox. Earlier notes show that they use this one.
+//
+//test:slow
 func TestEffectsWhoseOutcomesNameNoInboxAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
@@ -72,6 +76,8 @@ func TestEffectsWhoseOutcomesNameNoInboxAfterAnUnnoticedRestoreAreHadAgain(t *te
 }
 
 // The relay may not read that inbox, so the handler gets its events again and finds its notes.
+//
+//test:slow
 func TestUnreadableInboxOfAnotherSchemaDoesNotStopTheRelay(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)
@@ -131,6 +137,8 @@ func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 }
 
 // A plain handler leaves no note. Only the relay's last position shows that its effect is gone.
+//
+//test:slow
 func TestRelayThatStopsAfterABackupNotesItsPosition(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)

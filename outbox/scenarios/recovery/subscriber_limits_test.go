@@ -71,6 +71,8 @@ func TestLongScanStopsNoOtherSubscriberAndNoUnorderedOne(t *testing.T) {
 }
 
 // Three databases of one server are restored together.
+//
+//test:slow
 func TestRepairEndsOrIsRefusedWithASmallMaxPayload(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
@@ -153,6 +155,7 @@ func (s *twoServices) moveTo(server string) {
 	exec(s.t, s.billing, `create or replace function mesh.home() returns text language sql stable as $$ select '`+server+`/5' $$`)
 }
 
+//test:slow
 func TestSecondRestoredDumpKeepsTheLossOfAStoppedSubscriber(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -189,6 +192,7 @@ func TestLossFollowsItsDatabaseToAnotherServer(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestLateSinceDoesNotHideAKnownLoss(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -227,6 +231,7 @@ func TestSinceBeyondTheInboxIsWarnedOf(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestEarlierDoubtBeyondTheInboxIsWarnedOf(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

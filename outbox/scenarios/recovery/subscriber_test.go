@@ -604,6 +604,7 @@ func TestCopyBesideItsOriginalRaisesNoAlarm(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestScheduledEventsWaitForTheRepairThatCancelsThem(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

@@ -289,6 +289,7 @@ func TestCheckpointKeepsItsStoredFields(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestRestartWithoutWALFunctionsRepeatsNoSettledEvent(t *testing.T) {
 	t.Parallel()
 	r := fixture.NewRestorable(t)

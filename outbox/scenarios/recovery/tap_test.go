@@ -157,6 +157,8 @@ func TestTapHasEachEffectOnceAfterARestoreOfItsOutbox(t *testing.T) {
 }
 
 // The standby has the events, but neither the tap's declaration nor its copies.
+//
+//test:slow
 func TestTapHasEachEffectOnceAfterAFailoverOfItsOutbox(t *testing.T) {
 	t.Parallel()
 	p := fixture.NewPair(t)

@@ -99,6 +99,7 @@ func TestOrderedSubscriberWaitsForRecoverAfterARestoreUnderIt(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestWaitingSubscriberIsRepairedAlthoughNATSLosesItsDurable(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
@@ -274,6 +275,8 @@ func TestChangeOfServerAlertsIfAProcessCouldNotCheckItsWork(t *testing.T) {
 
 // The flow is cancelled after the backup, so that its money is returned. The shipment that it awaits comes before
 // the operator does.
+//
+//test:slow
 func TestUndoneFlowDoesNotEndAsDoneWhileRecoverIsLate(t *testing.T) {
 	steps := []flow.Step[int]{reserveStep, flow.Await[int](shipped).Within(time.Minute)}
 	withFlows(t, steps, func(f *restoredFlows) {
@@ -326,6 +329,7 @@ func TestOrderedSubscriberOfItsOwnOutboxKeepsItsOrder(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestVanishedEventsThatARepairSkipsAreNamed(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})

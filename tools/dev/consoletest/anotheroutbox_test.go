@@ -34,6 +34,7 @@ func (b *tab) confirmWithReason(reason, button string) {
 	b.confirm(button)
 }
 
+//test:slow
 func TestHangingRunsOfAnotherOutboxAreToldApartAndCancelled(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)
@@ -74,6 +75,7 @@ func TestHangingRunsOfAnotherOutboxAreToldApartAndCancelled(t *testing.T) {
 	shop.env.AwaitStatus(own, outbox.StatusSkipped)
 }
 
+//test:slow
 func TestAnotherOutboxsEventIsSkippedAndReplayedWhereItBlocks(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)
@@ -98,6 +100,7 @@ func TestAnotherOutboxsEventIsSkippedAndReplayedWhereItBlocks(t *testing.T) {
 	billing.env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
 }
 
+//test:slow
 func TestButtonsOfRecordsReachAnotherOutbox(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)
@@ -139,6 +142,7 @@ func TestButtonsOfRecordsReachAnotherOutbox(t *testing.T) {
 	billing.env.AwaitStatus(ids[3], outbox.StatusDispatched)
 }
 
+//test:slow
 func TestButtonsOfSchedulesFlowsAndSagasReachAnotherOutbox(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)

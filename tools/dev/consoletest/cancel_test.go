@@ -32,6 +32,7 @@ func hangMail(t *testing.T) (env *meshtest.Env, hung, next string) {
 	return env, written[0].Row.ID, written[1].Row.ID
 }
 
+//test:slow
 func TestHangingRunIsCancelledOnTheSubscribersPage(t *testing.T) {
 	t.Parallel()
 	env, hung, next := hangMail(t)

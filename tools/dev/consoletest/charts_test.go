@@ -20,6 +20,7 @@ func (b *tab) chartLabel(start string) string {
 	return eval[string](b, `[...document.querySelectorAll('.plot')].map((e) => e.ariaLabel).find((s) => s.startsWith(%s)) ?? ''`, start)
 }
 
+//test:slow
 func TestChartsShowFailuresLatencyMarksAndGaps(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

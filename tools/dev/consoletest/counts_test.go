@@ -170,6 +170,7 @@ func commandLine(t *testing.T, adminURL string) func(text string, args ...string
 	}
 }
 
+//test:slow
 func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	t.Parallel()
 	k := newKnownState(t)

@@ -14,6 +14,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestScheduledEventsAreFoundAndChanged(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 )
 
+//test:slow
 func TestExportAndCommandCarryTheFilters(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

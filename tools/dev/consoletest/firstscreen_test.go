@@ -17,6 +17,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 	t.Parallel()
 	env, topic := meshtest.New(t), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}

@@ -13,6 +13,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestHeldAggregateLeadsToItsExhaustedEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -11,6 +11,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestHistoryTellsWhatHappened(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -13,6 +13,8 @@ import (
 )
 
 // Each dialog is opened, walked through and left by the keyboard alone; the focus returns to what opened it.
+//
+//test:slow
 func TestDialogsByKeyboard(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -162,6 +162,8 @@ func TestManualSearchFindsSections(t *testing.T) {
 }
 
 // These are a newcomer's words, which the manual would not otherwise use.
+//
+//test:slow
 func TestManualSearchKnowsCommonWords(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, serve(t, meshtest.New(t)).base, desk)
@@ -206,6 +208,7 @@ func TestManualHighlightsCode(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestManualWorksWithoutScripts(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, serve(t, meshtest.New(t)).base, phone)

@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
+//test:slow
 func TestMapLeadsFromServiceToTypeToFailures(t *testing.T) {
 	t.Parallel()
 	script := readAxe(t)

@@ -13,6 +13,7 @@ import (
 	"jetmesh/mesh"
 )
 
+//test:slow
 func TestBackClosesDialogsAndRestoresScrolling(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

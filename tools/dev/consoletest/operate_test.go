@@ -31,6 +31,8 @@ func receipt(i, maxRetries int) mesh.Event {
 }
 
 // Somebody who has never seen the console is called at night: the mail server is down.
+//
+//test:slow
 func TestOperatorMendsMail(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -94,6 +96,7 @@ func TestReplayInThreeTaps(t *testing.T) {
 	b.sees("Handled by mail")
 }
 
+//test:slow
 func TestTwoPeopleActOnOneEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -53,6 +53,7 @@ func (b *tab) awaitAddress(want string) {
 	b.await("the address "+want, func() bool { return b.address() == want })
 }
 
+//test:slow
 func TestConsoleOperatesAnotherOutbox(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)

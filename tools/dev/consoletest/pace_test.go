@@ -17,6 +17,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestHandlerThatTimesOutGetsNoEstimateAndNoAdviceOnThePool(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -110,6 +110,7 @@ func TestPaneNamesWhoHoldsThePool(t *testing.T) {
 	b.sees("held by billing (1) in process shop-2")
 }
 
+//test:slow
 func TestStalledSubscriberHasOneLineAboveItsButtons(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

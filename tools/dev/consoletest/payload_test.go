@@ -72,6 +72,7 @@ func (b *tab) newEvent(env *meshtest.Env, old string) outbox.Row {
 	return row
 }
 
+//test:slow
 func TestPayloadsStayByteForByte(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

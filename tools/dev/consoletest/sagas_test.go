@@ -27,6 +27,7 @@ func TestDeadSagaSaysWhyItsUndoFailed(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestFlowsAreShownAndRepaired(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -50,6 +50,7 @@ func mailRefusedTwice(t *testing.T) (s *server, c *client.Client, ids []string) 
 	return s, c, ids
 }
 
+//test:slow
 func TestSearchFindsWhatViewsPrint(t *testing.T) {
 	t.Parallel()
 	s, c, ids := mailRefusedTwice(t)

@@ -105,6 +105,7 @@ func TestCheckboxChangesWithItsClick(t *testing.T) {
 	b.gone("1 selected")
 }
 
+//test:slow
 func TestDeadLettersFollowTheOutboxSwitch(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)
@@ -158,6 +159,7 @@ func TestGroupThatAFilterHidesIsNotCalledHandled(t *testing.T) {
 	b.sees("The filters hide this group")
 }
 
+//test:slow
 func TestUntickingARowEndsAllMatching(t *testing.T) {
 	t.Parallel()
 	s, _ := exhaustedReceipts(t)

@@ -17,6 +17,8 @@ import (
 )
 
 // What was read stays on the page, and says how old it is, however the server fails. It goes on by itself.
+//
+//test:slow
 func TestServerFailsAndComesBack(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

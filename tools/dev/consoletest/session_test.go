@@ -22,6 +22,7 @@ func (b *tab) logIn(token string) {
 
 func (b *tab) dialogIsOpen() bool { return eval[bool](b, `!!document.querySelector('dialog[open]')`) }
 
+//test:slow
 func TestNothingOfASessionOutlivesIt(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -11,6 +11,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestOneOfThreeSkipsIsTakenBack(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)

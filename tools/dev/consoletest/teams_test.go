@@ -24,6 +24,7 @@ const deadEnds = `[
     .filter((to) => /^\/(map|topics|published|audit|doctor|sagas|flows|commands|webhooks|notifications)|(consumer|handler|subscription)=billing/.test(to)),
 ]`
 
+//test:slow
 func TestTeamSeesItsOwnProblemsAndNoDeadEnds(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

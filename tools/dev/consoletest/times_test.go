@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 )
 
+//test:slow
 func TestTimeFiltersTakeDatesAndWhatPsqlPrints(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, serve(t, meshtest.New(t)).base, desk)

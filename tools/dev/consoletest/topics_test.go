@@ -46,6 +46,7 @@ func serveTopics(t *testing.T) *server {
 	return serve(t, env)
 }
 
+//test:slow
 func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	t.Parallel()
 	script := readAxe(t)
@@ -107,6 +108,7 @@ func TestScheduledPublishIsSentEarly(t *testing.T) {
 	b.sees("2 subscribers: 1 exhausted, 1 handled")
 }
 
+//test:slow
 func TestEndpointFormOffersTopics(t *testing.T) {
 	t.Parallel()
 	s := serveTopics(t)
@@ -135,6 +137,7 @@ func TestEndpointFormOffersTopics(t *testing.T) {
 	b.sees("webhook-topics no process") // the verdict of its endpoint: no process sends webhooks here
 }
 
+//test:slow
 func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, serveTopics(t).base, desk)

@@ -45,6 +45,7 @@ func (c slowListsConn) Write(data []byte) (int, error) {
 	return c.Conn.Write(data)
 }
 
+//test:slow
 func TestFailuresThatCannotBeReadAreNotZero(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -53,6 +53,7 @@ func (b *tab) giveReason(text string) {
 	b.keys(text)
 }
 
+//test:slow
 func TestMixedGroupIsDecidedVariantByVariant(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -88,6 +88,7 @@ func TestTimelineKeepsAnEndpointApartFromAConsumerOfItsName(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestEndpointPageDoesNotCallFilteredEventsDelivered(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))

@@ -13,6 +13,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
+//test:slow
 func TestEndpointPageAsksForTenantsAndOffersTheMissedEvents(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))

@@ -19,6 +19,8 @@ import (
 
 // A new command that connects to the servers itself must be added to one of the two lists. The admin server records
 // the changes of all other commands.
+//
+//test:slow
 func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 	t.Parallel()
 	changes := []struct{ line, action string }{

@@ -59,6 +59,7 @@ func describedMesh(t *testing.T) *operatedMesh {
 	return o
 }
 
+//test:slow
 func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 	t.Parallel()
 	const packages = "../../../../admin/console/node_modules"

@@ -14,6 +14,8 @@ import (
 )
 
 // The test logs how long the checks take.
+//
+//test:slow
 func TestContractsCheckOf500Types(t *testing.T) {
 	t.Parallel()
 	type line struct {

@@ -128,6 +128,7 @@ func (u *user) writes(name, text string) {
 	}
 }
 
+//test:slow
 func TestTypedCommandsUseTheRunningDev(t *testing.T) {
 	t.Parallel()
 	owner := newUser(t)

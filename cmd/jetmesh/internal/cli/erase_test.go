@@ -43,6 +43,8 @@ var withoutContent = []string{"mesh.tap", "mesh.topic", "mesh.topic_subscriber",
 	"mesh.contract", "mesh.process_error", "mesh.read_model", "mesh.schema_version", "mesh.schema_addition", "MESH_COMMANDS", "MESH_OUTCOMES", "KV_mesh-floors", "KV_mesh-webhooks"}
 
 // TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.
+//
+//test:slow
 func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	t.Parallel()
 	roles, ctx := meshtest.StartRoles(t), t.Context()

@@ -65,6 +65,7 @@ func TestEventsCancelSaysWhatFollowsForADeadProcess(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestSubsShowCountsBriefRuns(t *testing.T) {
 	t.Parallel()
 	o := operated(t)

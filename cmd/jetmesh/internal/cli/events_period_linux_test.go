@@ -33,6 +33,7 @@ func withLateCopy(t *testing.T) (o *operatedMesh, published time.Time, between s
 	return o, published, between
 }
 
+//test:slow
 func TestListAndActionAgreeOnALateCopyOrSaySo(t *testing.T) {
 	t.Parallel()
 	o, published, between := withLateCopy(t)

@@ -28,6 +28,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
+//test:slow
 func TestCommandsGiveOneVerdictOnASubscriber(t *testing.T) {
 	t.Parallel()
 	server, nc := natstest.Start(t)
@@ -143,6 +144,7 @@ func TestTopicsShowADisabledEndpoint(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestServeIsNotReadyWhileOneRoleLacksNATS(t *testing.T) {
 	t.Parallel()
 	server, nc := natstest.Start(t)
@@ -167,6 +169,7 @@ func TestServeIsNotReadyWhileOneRoleLacksNATS(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestHandlerThatMayNotAckIsReported(t *testing.T) {
 	t.Parallel()
 	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`jetstream { max_file_store: 20GB }

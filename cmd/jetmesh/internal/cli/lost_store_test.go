@@ -272,6 +272,7 @@ func TestNoSecretIsStoredWithoutABackupKey(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestOperatorsActWhilePostgresTakesNoCopy(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)

@@ -101,6 +101,7 @@ func TestRecordIsNotCalledMissingWhileAnOutboxDoesNotAnswer(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 	t.Parallel()
 	billing := operated(t, func(cfg *admin.Config) { cfg.OutboxName = "billing" })

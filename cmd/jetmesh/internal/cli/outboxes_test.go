@@ -16,6 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartRoles(t)

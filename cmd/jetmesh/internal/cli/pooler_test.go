@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 )
 
+//test:slow
 func TestCommandsWorkThroughAPoolerWithAPlainURL(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)

@@ -132,6 +132,7 @@ func (d restoreDrill) restoreBilling() (restored *meshtest.Env) {
 	return restored
 }
 
+//test:slow
 func TestRecoverRepairsARestoredDump(t *testing.T) {
 	shop := newRestoreDrill(t)
 	shop.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
@@ -174,6 +175,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestRecoverIsCompleteIfTheReceiversDropRepeats(t *testing.T) {
 	shop := newRestoreDrill(t)
 	shop.Handle(outbox.Handle(outbox.New(shop.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
@@ -195,6 +197,8 @@ func TestRecoverIsCompleteIfTheReceiversDropRepeats(t *testing.T) {
 }
 
 // The participant shares the flows' database, so only NATS still knows that it has refunded a charge at its gateway.
+//
+//test:slow
 func TestRecoverRemindsAFlowOfItsUndo(t *testing.T) {
 	shop := newRestoreDrill(t)
 	charge := flow.Request[int, flow.None]{Consumer: "payments", Type: "charge"}

@@ -50,6 +50,7 @@ func (m *lossyMesh) awaitPaused(name string, want bool) {
 	})
 }
 
+//test:slow
 func TestRecoverRestoresPausesBeforeASubscriberStarts(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)

@@ -10,6 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
+//test:slow
 func TestRecoverWarnsOfLostSagas(t *testing.T) {
 	shop := newRestoreDrill(t)
 	shop.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))

@@ -39,6 +39,7 @@ func (m *lossyMesh) endpoint(name string) (id string, got *webhookReceiver) {
 	return e.ID, got
 }
 
+//test:slow
 func TestRecoverRepairsALostStore(t *testing.T) {
 	t.Parallel()
 	m, ctx := lossy(t, backupKey), t.Context()
@@ -73,6 +74,7 @@ func TestRecoverRepairsALostStore(t *testing.T) {
 	meshtest.Await(t, "the webhook that was waiting", func() bool { return got.has(waiting) })
 }
 
+//test:slow
 func TestRecoverKeepsNewStreamsAndIsIncompleteWithoutSecrets(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)

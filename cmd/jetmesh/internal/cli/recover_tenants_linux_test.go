@@ -13,6 +13,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestRecoverSaysWhoseEventsHaveVanished(t *testing.T) {
 	shop := newRestoreDrill(t)
 	shop.Relay(outbox.RelayConfig{})

@@ -86,6 +86,8 @@ func (p *person) ends(wantCode int, wantOut, wantScreen string) {
 }
 
 // Many are counted, asked about, replayed by a job with its progress shown, and refused one by one.
+//
+//test:slow
 func TestManyAreReplayed(t *testing.T) {
 	t.Parallel()
 	o := operated(t)

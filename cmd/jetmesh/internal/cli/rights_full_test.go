@@ -93,6 +93,7 @@ func TestServiceThatConnectsAsAdminDoesNotStart(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestReadyzNamesWhatIsDenied(t *testing.T) {
 	t.Parallel()
 	d, roles := clitest.NewSecuredDatabase(t), meshtest.StartRoles(t)

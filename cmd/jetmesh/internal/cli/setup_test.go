@@ -80,6 +80,7 @@ func TestSetupSaysWhatItChangedAndWhatComesNext(t *testing.T) {
 	})
 }
 
+//test:slow
 func TestSetupDryRunListsTheChangesAndMakesNone(t *testing.T) {
 	t.Parallel()
 	e := newEmptyServers(t)
@@ -116,6 +117,7 @@ func TestSetupUpgradesTheStoreBesideHandlersOfThisRelease(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestSetupNamesAWrongSetting(t *testing.T) {
 	t.Parallel()
 	e := newEmptyServers(t)
@@ -185,6 +187,7 @@ func TestGrantsWaitForEachOther(t *testing.T) {
 	all.Wait()
 }
 
+//test:slow
 func TestOperatorsUseTheAdminURLInPlaceOfTheRelays(t *testing.T) {
 	t.Parallel()
 	e := newEmptyServers(t)
@@ -219,6 +222,7 @@ func TestOperatorsUseTheAdminURLInPlaceOfTheRelays(t *testing.T) {
 	e.expect(exitOK, "token ls", "ann")
 }
 
+//test:slow
 func TestSetupAtOnceOnACluster(t *testing.T) {
 	t.Parallel()
 	e := newEmptyServers(t)

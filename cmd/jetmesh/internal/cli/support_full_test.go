@@ -21,6 +21,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 	t.Parallel()
 	server, nc := natstest.Start(t)

@@ -18,6 +18,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
+//test:slow
 func TestTapIsOperatedByItsName(t *testing.T) {
 	t.Parallel()
 	o, direct := operatedDirectly(t)
@@ -67,6 +68,7 @@ func TestSubscriberWithEventsIsNotTakenForASubscriptionOfItsName(t *testing.T) {
 	}
 }
 
+//test:slow
 func TestAbsentWebhookProcessIsOneProblemOnATerminal(t *testing.T) {
 	t.Parallel()
 	o, direct := operatedDirectly(t)

@@ -16,6 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestTeamOperatesItsSubscriberInAnotherOutbox(t *testing.T) {
 	t.Parallel()
 	depot := operated(t, func(cfg *admin.Config) { cfg.OutboxName = "depot" })

@@ -20,6 +20,7 @@ import (
 	"jetmesh/outbox"
 )
 
+//test:slow
 func TestTopicAddedToAnOrderedSubscriberIsNamedBeforeAndAfterTheDeploy(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartRoles(t)

@@ -135,6 +135,8 @@ func (m *lossyMesh) idOf(name, list string) string {
 
 // Tokens, rules and endpoints come back after the loss of the NATS store, exactly as they were: what was revoked, deleted or disabled stays so,
 // and requests are signed with the old secret.
+//
+//test:slow
 func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	t.Parallel()
 	m := lossy(t, backupKey)
@@ -270,6 +272,8 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 }
 
 // A relay that may make no stream is not ready while one is missing, and says who makes it.
+//
+//test:slow
 func TestReadyzNamesMissingStreams(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartRoles(t)
