@@ -101,8 +101,10 @@ func newEveryState(t *testing.T) everyState {
 	return s
 }
 
-// countLinks selects the links that say a number and lead to a list of events.
-const countLinks = `[...document.querySelectorAll('main :is(.tabs a, a[href*="state="])')].filter((a) => /\d/.test(a.innerText))`
+// countLinks selects the links that say a number and lead to a list of events. It leaves out the problem of a stall,
+// which appears only if the test lasts a minute.
+const countLinks = `[...document.querySelectorAll('main :is(.tabs a, a[href*="state="])')]
+	.filter((a) => /\d/.test(a.innerText) && !a.closest('.need')?.innerText.includes('is stalled'))`
 
 // clickCounts clicks each count of a page, and compares it with the list that opens.
 func (b *tab) clickCounts(path string, want int) {
@@ -126,7 +128,8 @@ func TestCountsLeadToTheirLists(t *testing.T) {
 	b.shows(".tabs", "All 24 Scheduled 1 Waiting 13 Running 1 Retrying 1 Exhausted 2 Skipped 1 Handled 6")
 	b.clickCounts("/events", 10)
 	b.open("/")
-	b.shows(".flow", "Waiting 13", "Running 1", "pdf 2 1 0")
+	b.shows(".flow", "Waiting 13", "Running 1")
+	b.shows(".flow tr", "pdf", "2 1 0")
 	b.clickCounts("/", 12)
 	b.clickCounts("/subscriptions", 13)
 	b.clickCounts("/subscriptions/mail?q=nothing", 5)
@@ -140,6 +143,7 @@ func TestCountsLeadToTheirLists(t *testing.T) {
 	b.rowsAre(13)
 }
 
+//test:slow
 func TestEventsSayWhyTheyWaitAndWhereTheyRun(t *testing.T) {
 	t.Parallel()
 	s := newEveryState(t)
