@@ -3007,7 +3007,7 @@ components:
     SampleId: {name: sampleId, in: query, required: true, description: of the group, schema: {type: string, minLength: 1, maxLength: 64}}
     SkippedGroup: {name: fingerprint, in: query, required: true, description: of a group of skipped events in this outbox, schema: {type: string, pattern: '^[0-9a-f]{16}$'}}
     SubscriptionOfGroup: {name: subscription, in: query, description: 'of the group, if it has one', schema: {type: string, maxLength: 128}}
-    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     FormatOfExport: {name: format, in: query, required: true, schema: {$ref: '#/components/schemas/ExportFormat'}}
     WithPayloads: {name: payloads, in: query, description: include payloads and headers, schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
@@ -3086,13 +3086,12 @@ components:
           description: >-
             no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
             queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer;
-            postponed_in_order: an ordered subscription has postponed it; no_handler: it is waiting, and its ordered subscription's process lacks a handler for its type;
             postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
         text: {type: string, description: in a sentence or two}
         subscription: {type: string, description: the owner of its consumer}
         service: {type: string, description: that runs the subscription}
         eventId: {type: string, description: 'of earlier_event; absent if that has just been settled'}
-        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when'}
+        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure'}
         until: {type: string, format: date-time, description: 'of paused and postponed'}
         by: {type: string, description: 'of paused; absent unless the pause was set through this API'}
         ahead: {type: integer, description: 'of queued: about how many waiting events of its consumer and outbox are older'}
@@ -3156,9 +3155,6 @@ components:
         runSeconds: {type: number, format: double, description: 'mean of the runs that ended in the last minute; absent if none did'}
         earlierRunSeconds: {type: number, format: double, description: 'the same an hour ago, or before the backlog began, as far as it was recorded'}
         earlierAt: {type: string, format: date-time}
-        postponed: {type: integer, description: 'events that an ordered subscription has postponed; they are no backlog'}
-        postponedAfterFailure: {type: integer, description: 'of postponed: they have failed earlier, so their state is retrying, not waiting'}
-        behindPostponed: {type: integer, description: 'later events of their aggregates; likewise'}
         trend: {type: string, description: 'of the backlog in the last five minutes: falling or not-falling; absent if there is none, or it is too new'}
         catchUpSeconds: {type: integer, description: 'until the backlog is gone; without a trend, if no more events arrive'}
         connectionHolders: {type: string, description: 'for people: who holds the shared database connections for which events wait, in one of the processes; absent if none waits'}
@@ -3175,7 +3171,6 @@ components:
         running: {type: integer}
         retrying: {type: integer}
         planned: {type: integer, description: 'of retrying: postponed by their handler, which is no failure; absent if 0'}
-        plannedInOrder: {type: integer, description: 'of waiting: postponed by the handler of an ordered subscriber; absent if 0'}
         exhausted: {type: integer}
         skipped: {type: integer}
         handled: {type: integer, description: absent if 0}
@@ -3332,7 +3327,7 @@ components:
         duplicateOf: {type: string}
         replacedBy: {type: string, description: id of the edited copy that was written in its place}
         replaces: {type: string, description: id of the event that it is an edited copy of}
-        held: {type: boolean, description: 'pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure'}
+        held: {type: boolean, description: 'pending behind an earlier event of its aggregate, because its owner is ordered'}
         heldBy: {type: string, description: 'id of that event; absent if it has just been settled'}
         unowned: {type: boolean, description: 'only taps or webhook endpoints listen to its consumer: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
@@ -3534,7 +3529,7 @@ components:
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
         errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
         exhausted: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned'}
-        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed'}
+        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events'}
         failedFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-', description: 'of the last failure, inclusive'}
     EventReplayBatch:
       type: object
@@ -4167,7 +4162,6 @@ components:
         floor: {type: integer, format: int64}
         paused: {type: boolean}
         pausedUntil: {type: string, format: date-time}
-        holdOnFailure: {type: boolean, description: an exhausted event holds its aggregate until it is replayed with success or skipped}
         fairBy: {type: string, description: the header whose values are served in turn}
         tenants: {type: array, description: 'the ten tenants with the most events that wait for their turn, in all outboxes', items: {$ref: '#/components/schemas/TenantEvents'}}
         slotHolders: {type: array, description: 'with fairBy: the ten tenants with the most handlers that have run for over a second; not in a list', items: {$ref: '#/components/schemas/TenantEvents'}}

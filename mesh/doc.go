@@ -62,24 +62,16 @@
 //
 // # Order
 //
-// A subscription with [Subscription.Ordered] handles the events of each aggregate (aggregate type
-// and id) one at a time, in the order of the stream; different aggregates run concurrently, up to Concurrency. Its
-// durable is marked as ordered, so that relays send the aggregate's events in the order of their commits. There is no
-// order between a written and a published event, or between two outboxes.
+// A subscription with [Subscription.Ordered] handles the events of each aggregate (aggregate type and id) one at a time, in
+// the order of their commits. Different aggregates run side by side, in all its processes. The relay keeps that order, so
+// there is none between two outboxes.
 //
-//   - One process is active and fetches messages. Another takes over within a second after a clean stop, and about 8 s
-//     after a crash or a lost connection.
-//   - A failed event blocks its followers, the aggregate's later events, until it succeeds, is exhausted, or an
-//     operator skips it. The followers of an exhausted event proceed, unless
-//     [Subscription.HoldOnFailure] is set. [Mesh.Blocked] lists the blocked aggregates.
-//   - Followers wait in the active process, up to 100,000 messages of the subscription, most
-//     without their content. Above that limit, all other aggregates wait too.
-//   - A handler that outlives its timeout blocks its aggregate until it returns.
-//   - Ordering applies to each event's first success. An event may still run again later: after a crash, or when it was
-//     sent twice. A replay runs when the operator requests it, after the events sent before it, and never
-//     concurrently with another event of its aggregate.
-//   - If a process is suspended or loses its lease, a running handler may overlap with the next process's handler. Its
-//     context ends when the process notices, and that process starts no further handler.
+//   - A retrying, postponed or exhausted event holds the later events of its aggregate in the outbox, until it succeeds
+//     or an operator skips it. [Mesh.Blocked] lists the aggregates behind a retrying event.
+//   - A handler that outlives its timeout holds its aggregate until it returns.
+//   - After a crash, the aggregates that the process had wait for AckWait. Their latest events may then run again, in order.
+//   - If a process is frozen for longer than AckWait, its running handler may overlap with a later event's.
+//   - A flow's own messages, compensation commands and recurring events wait for no other event.
 //
 // # Topics
 //

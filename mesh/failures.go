@@ -9,8 +9,7 @@ func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Recor
 }
 
 // Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. It reads the failure records,
-// so any process may call it. Follower counts come from the active process: they are about a second old, cover up to
-// 1,000 aggregates, and omit messages that the process has not fetched yet.
+// so any process may call it. The events that wait are in their outbox; see outbox.Schema.HeldAggregates.
 func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, error) {
 	return m.ledger.Blocked(ctx, subscription)
 }

@@ -52,16 +52,11 @@ type Subscription struct {
 	Backoff Backoff
 	// Start is where a new [Tap] begins. Other subscribers have none.
 	Start Start
-	// Ordered handles each aggregate's events one at a time, in stream order. A failed event blocks the later ones; see
-	// the package documentation. Default false. If the durable is ordered, every process keeps the order, whatever this
-	// field says. If the durable is unordered, setting Ordered is an error: change the durable with
-	// [Mesh.SetSubscription] or jetmesh subs set.
+	// Ordered handles each aggregate's events one at a time, in commit order, on any number of processes. Later events
+	// wait in the outbox while one is retrying, postponed or exhausted. Default false. If the durable is ordered, every
+	// process keeps the order, whatever this field says. If the durable is unordered, setting Ordered is an error: change
+	// the durable with [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
-	// HoldOnFailure makes an exhausted event hold its aggregate: the later events wait in the outbox until it is replayed
-	// with success or skipped. Default false: they go ahead. It requires Ordered. As with
-	// Ordered, every process follows the durable, and an existing durable must be changed first, with
-	// [Mesh.SetSubscription] or jetmesh subs set --hold-on-failure.
-	HoldOnFailure bool
 	// AnyDatabase lets processes on different databases share the events, for databases that are interchangeable. Each has
 	// its own inbox, so a redelivered event may take effect in two. Default false: a subscription with transactional
 	// handlers is bound to the first database that runs it, and a process on another one takes none of its events until

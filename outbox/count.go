@@ -28,8 +28,6 @@ type StateCount struct {
 	State    string
 	Events   int
 	Planned  int // the retrying events that their handler has postponed
-	// PlannedInOrder counts the waiting events that the handler of an ordered subscriber has postponed.
-	PlannedInOrder int
 	// First and Last are the lowest and the highest Seq among the counted events.
 	First, Last int64
 }
@@ -52,18 +50,12 @@ func (s Schema) CountStates(ctx context.Context, db SnapshotBeginner, q Query) (
 	if err := q.check(); err != nil {
 		return StateCounts{}, err
 	}
-	waiting, hasTwoParts := q.waitingPart()
-	hasTwoParts = hasTwoParts && !q.isWaitingPart()
 	if len(q.States) == 0 {
 		q.States = eventstate.All
 	}
 	n := counter{search: search{schema: s, query: q}, found: StateCounts{Capped: map[string][]string{}}}
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		n.tx = tx
-		if err := n.run(ctx); err != nil || !hasTwoParts {
-			return err
-		}
-		n.query = waiting
 		return n.run(ctx)
 	})
 	if err != nil {
@@ -139,7 +131,7 @@ func (n *counter) failures(ctx context.Context) error {
 	}
 	var c clauses
 	q.addFailures(&c)
-	source := `select f.seq, f.consumer, f.planned or f.planned_in_order as planned, ` + q.stateOfFailure(&c) + ` as state, `
+	source := `select f.seq, f.consumer, f.planned, ` + q.stateOfFailure(&c) + ` as state, `
 	limit := failuresPerRow * maxCountedRows
 	if ofRow := q.beyondFailure(&c); ofRow == "" {
 		source += `true`
@@ -276,13 +268,12 @@ func (n *counter) classify(c *clauses, source string, states []string) string {
 // limit, the states are capped. It returns how many rows of each consumer it has read.
 func (n *counter) count(ctx context.Context, statement string, args []any, limit int, states []string) (read map[string]int, err error) {
 	rows, _ := n.tx.Query(ctx, n.schema.SQL(fmt.Sprintf(`
-		select consumer, state, matches is true, count(*), count(*) filter (where planned and state = 'retrying'),
-			count(*) filter (where planned and state = 'waiting'), min(seq), max(seq)
+		select consumer, state, matches is true, count(*), count(*) filter (where planned and state = 'retrying'), min(seq), max(seq)
 		from (%s limit %d) r group by 1, 2, 3`, statement, limit)), args...) // ForEachRow returns the error
 	var one StateCount
 	var matches bool
 	read, total := map[string]int{}, 0
-	_, err = pgx.ForEachRow(rows, []any{&one.Consumer, &one.State, &matches, &one.Events, &one.Planned, &one.PlannedInOrder, &one.First, &one.Last}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&one.Consumer, &one.State, &matches, &one.Events, &one.Planned, &one.First, &one.Last}, func() error {
 		read[one.Consumer] += one.Events
 		total += one.Events
 		if matches {

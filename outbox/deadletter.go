@@ -10,7 +10,6 @@ import (
 
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
@@ -33,7 +32,7 @@ const replayInterruptedAfter = time.Minute
 // then deletes the dead letter. Of several concurrent calls one wins, and the others get a [StateError]. After an
 // interruption the dead letter remains, and may be replayed again a minute later.
 //
-// If the owner has HoldOnFailure and the event is another outbox's, the dead letter remains until the event is settled.
+// If the owner is ordered and the event is another outbox's, the dead letter remains until the event is settled.
 //
 // It returns [mesh.ErrNoDeadLetter] if no dead letter has that sequence. It returns a StateError if the event has been
 // settled since, if it was replayed and has a newer dead letter, or if the subscription no longer exists.
@@ -128,8 +127,8 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
 		return refuse(row.Status, "its payload was erased")
 	}
-	// An owner with HoldOnFailure returns a replay to its row, and the row's relay sends it in its turn.
-	returned := owns && !ours && s.Durable != nil && s.Durable.HoldOnFailure
+	// An ordered owner returns a replay to its row, and the row's relay sends it in its turn.
+	returned := owns && !ours && s.Durable != nil && s.Durable.Ordered
 	rowLost := false
 	if returned {
 		if rowLost, err = o.admitLostRow(ctx, &letter); err != nil {
@@ -192,6 +191,9 @@ func (o Operator) checkLetterOfOwner(ctx context.Context, letter *mesh.DeadLette
 	return &StateError{Op: OpReplay, EventID: letter.ID, Status: rec.Status, Reason: "it was skipped in outbox " + o.outboxName(ctx, letter.Source) + ": replay it there"}
 }
 
+const hasEarlierEvent = `
+select exists (select from {{schema}}.outbox where aggregate_id = $1 and seq < $2 and aggregate_type = $3 and consumer = $4 and ` + whereUnsettled + `)`
+
 // admitLostRow reports whether a dead letter without a row here is this outbox's, as after a restore. The relay cannot
 // keep its replay in order, so admitLostRow refuses while an earlier event of the aggregate is unsettled.
 func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lost bool, err error) {
@@ -200,7 +202,7 @@ func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lo
 		return false, err
 	}
 	var waits bool
-	err = o.db().QueryRow(ctx, o.schema().SQL(hasFollowers), letter.AggregateID, 0, letter.Sequence, letter.AggregateType, letter.Consumer, true).Scan(&waits)
+	err = o.db().QueryRow(ctx, o.schema().SQL(hasEarlierEvent), letter.AggregateID, letter.Sequence, letter.AggregateType, letter.Consumer).Scan(&waits)
 	if err != nil {
 		return false, fmt.Errorf("outbox: replay dead letter %d: %w", letter.Seq, err)
 	}
@@ -211,11 +213,11 @@ func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lo
 	return true, nil
 }
 
-// publishWithoutRow sends a replay that an owner with HoldOnFailure runs at once.
+// publishWithoutRow sends a replay that an ordered owner runs at once.
 func (o checkedOperator) publishWithoutRow(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
 	e = replayOf(e, to, rec)
 	msg := e.Message(o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), wire.ReplayWithoutRowID(e.ID, to.Name, e.Generation))
-	msg.Header.Set(sibling.HeaderAfter, sibling.AfterNothing)
+	msg.Header.Set(wire.HeaderAfter, wire.AfterAnything)
 	_, errs := natsconn.Of(o.Mesh.JetStream()).PublishAll(ctx, msg)
 	return cmp.Or(errs...)
 }

@@ -120,7 +120,7 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 		rows, err := tx.Query(ctx, s.SQL(`
 			with v as materialized (
 				select fingerprint, skipped, variant, count(*) as total, count(next_retry_at) as retryable, count(*) filter (where postponed) as postponed,
-					count(*) filter (where planned or planned_in_order) as planned,
+					count(*) filter (where planned) as planned,
 					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq
 				from {{schema}}.failure f where `+c.where()+` group by fingerprint, skipped, variant
 			), g as materialized (
@@ -202,7 +202,6 @@ func countReplaced(ctx context.Context, s Schema, tx pgx.Tx, q Query, groups []F
 
 // PostponedSince returns the rows among seqs whose handlers have postponed them, by [Row].Seq. Such a row has the status
 // failed, although its last run was no failure. The time is that of its first postponement, or of an earlier failure.
-// The events of ordered subscribers are left out.
 func (s Schema) PostponedSince(ctx context.Context, db Querier, seqs []int64) (map[int64]time.Time, error) {
 	waits, err := private{}.Waits(ctx, s, db, seqs)
 	if waits == nil {
@@ -210,7 +209,7 @@ func (s Schema) PostponedSince(ctx context.Context, db Querier, seqs []int64) (m
 	}
 	since := map[int64]time.Time{}
 	for seq, w := range waits {
-		if w.Kind.IsPlanned() && !w.InOrder {
+		if w.Kind.IsPlanned() {
 			since[seq] = w.Since
 		}
 	}

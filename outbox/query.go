@@ -206,12 +206,8 @@ func (q *Query) onlyFailures() bool {
 }
 
 func (q *Query) hasFailureFilter() bool {
-	return q.hasFilterOnFailure() || q.Planned != nil && !q.isWaitingPart()
-}
-
-// hasFilterOnFailure is hasFailureFilter without Planned, which a waiting event can match too.
-func (q *Query) hasFilterOnFailure() bool {
-	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed
+	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || q.Planned != nil ||
+		!q.FailedFrom.IsZero() || q.LatestFailed
 }
 
 // hidesConsumer reports whether a filter would reveal something about the events of Unsearched.
@@ -254,9 +250,6 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 	}
 	if len(q.States) > 0 {
 		c.add(q.stateOfRow(c)+" = any($%d)", q.States)
-	}
-	if q.isWaitingPart() {
-		c.conditions = append(c.conditions, eventstate.PlannedSQL)
 	}
 	if q.Tenant != "" {
 		c.add(tenant.OfSQL("o.headers")+" = $%d", q.Tenant)

@@ -71,7 +71,7 @@ select ` + rowColumns + ` from (
 
 // Refill sends a consumer's events again, to one subscription only. It selects the events of this outbox that were
 // sent at or after from, and written before to. For an owner, it adds those that were sent earlier and handled at or
-// after from. It does not change their rows.
+// after from. It does not change their rows, unless the owner is ordered: the relay then sends them, in their order.
 //
 // A tap names the consumer that it listens to. It gets the events that it has handled as an owner does, and new copies of
 // those that it never got: from before its start, or of a type that it has added since.
@@ -81,8 +81,8 @@ select ` + rowColumns + ` from (
 // that failed before it succeeded; only events that an operator settled, and copies from before a rebuild, are left
 // out. A handler made with [Handle] skips events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
-// After an error it is safe to run again: events sent within the server's dedupe window are not sent twice. But a
-// tap that has already handled a new copy gets it once more.
+// After an error it is safe to run again: events sent within the server's dedupe window are not sent twice. But an
+// ordered owner gets those again that it has handled meanwhile, and so does a tap that has handled a new copy.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
 	done, err := o.refill(ctx, subscription, consumer, from, to, opts)
 	return done.Refilled, err
@@ -208,12 +208,43 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 				return done, err
 			}
 		}
-		err = checked.sendTo(ctx, &s, run, &done.Refilled, events...)
-		done.OutOfOrder = done.Published > 0 && s.Durable != nil && s.Durable.Ordered
+		if s.Durable != nil && s.Durable.Ordered {
+			err = o.reopen(ctx, &done.Refilled, events)
+		} else {
+			err = checked.sendTo(ctx, &s, run, &done.Refilled, events...)
+		}
 		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
 	}
+}
+
+// reopenRows makes handled rows wait for a publish in a new generation, and returns how many it has changed.
+const reopenRows = `
+with reopened as (
+	update {{schema}}.outbox o set status = 'pending', tracked_status = 'replay', generation = u.generation, attempt = 0, retry_count = 0,
+		unowned = nullif(o.unowned, true), settled_at = null, updated_at = now()
+	from unnest($1::uuid[], $2::int[]) u (id, generation)
+	where o.id = u.id and case when o.generation < u.generation then o.status = 'dispatched' end
+	returning o.seq
+)
+select count(*) from reopened`
+
+// reopen refills an ordered owner. Messages from here would run side by side.
+func (o Operator) reopen(ctx context.Context, done *Refilled, events []mesh.Event) error {
+	ids, generations := make([]string, len(events)), make([]int, len(events))
+	for i := range events {
+		ids[i], generations[i] = events[i].ID, events[i].Generation
+	}
+	var n int
+	if err := o.db().QueryRow(ctx, o.schema().SQL(reopenRows), store.UUIDs(ids), generations).Scan(&n); err != nil {
+		return err
+	}
+	done.Published += n
+	done.Duplicate += len(events) - n
+	done.OutOfOrder = done.Published > 0
+	_, err := o.db().Exec(ctx, o.schema().SQL(wakeRelay), o.schema().channel())
+	return err
 }
 
 // forgetRefilled deletes the notes of a batch, except of the events that an owner's refill leaves out.

@@ -39,15 +39,13 @@ type Edit struct {
 }
 
 // Replace skips a failed or skipped event and writes an edited copy, which it returns. The copy keeps the original's
-// consumer, type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps
-// get it too. An event is replaced at most once, and cannot be replayed afterwards.
+// consumer, type, aggregate, headers, time and trace. It is a new event, which taps get too. An ordered owner gets it
+// in the place of a failed original, before the events that this has held. An event is replaced at most once, and
+// cannot be replayed afterwards.
 //
 // Replace refuses a flow's request or undo, whose payloads must stay the same.
 //
 // If the event is a subscriber's copy, the log keeps the first payload. Other subscribers and a rebuild get that one.
-//
-// If the consumer's owner has HoldOnFailure, Replace refuses a failed event that later events of its aggregate wait
-// behind, because they would overtake the copy.
 //
 // Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the
 // relay marks the original exhausted with the error code replacement_lost: repeat the call, or skip the event. As with
@@ -92,20 +90,12 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	if r.record == nil { // without an owner there is no failure record, so the error is in the row
 		r.next.ErrorCode, r.next.ErrorMessage = original.ErrorCode, original.ErrorMessage
 	}
-	holds := false
-	if r.owner != "" {
-		durable, _, err := o.Mesh.Durable(ctx, o.Mesh.Names.OwnerDurable(r.owner))
-		if err != nil {
-			return Row{}, err
-		}
-		holds = durable.HoldOnFailure
-	}
 	if _, isCopy := subscribers.RunOf(&original.Event); isCopy {
 		if err := subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names).Mark(ctx, original.Consumer, subscribers.Marks{EditedAt: now.UTC()}); err != nil {
 			return Row{}, err
 		}
 	}
-	return checked.commitReplacement(ctx, r, edit.applyTo(&original), holds)
+	return checked.commitReplacement(ctx, r, edit.applyTo(&original))
 }
 
 // The column duplicate_of links the original to its replacement.
@@ -116,10 +106,15 @@ where id = $1 and generation < $2 and status <> 'dispatched' and content_type <>
 
 const keepPosition = `update {{schema}}.outbox set log_position = $2, logged_at = $3 where id = $1`
 
+// keepPlace puts the replacement $1 in the place of its original $2. Only a tracked row holds the events that follow it.
+const keepPlace = `
+update {{schema}}.outbox n set place = coalesce(o.place, o.seq), tracked_status = 'pending' from {{schema}}.outbox o
+where n.id = $1 and o.id = $2 and o.passed_in is null and o.consumer in (select unnest(ordered_consumers) from {{schema}}.meta)`
+
 // replaceTimeout bounds the transaction of a replacement.
 const replaceTimeout = time.Minute
 
-func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event, holds bool) (Row, error) {
+func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event) (Row, error) {
 	// Once the skip is stored in NATS, the caller's cancellation must not abort the commit.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
 	defer cancel()
@@ -155,8 +150,13 @@ func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, 
 				return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
 			}
 		}
-		if err := o.checkFollowers(ctx, tx, r.row, written.Row.Seq, holds); err != nil || r.owner == "" {
-			return err
+		if r.row.Status != StatusSkipped { // otherwise an operator has already given up its place
+			if _, err := tx.Exec(ctx, o.schema().SQL(keepPlace), e.ID, r.ID); err != nil {
+				return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
+			}
+		}
+		if r.owner == "" {
+			return nil
 		}
 		return meshaccess.Engine(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)
 	})
@@ -164,32 +164,6 @@ func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, 
 		return Row{}, err
 	}
 	return written.Row, nil
-}
-
-// hasFollowers looks for unsettled events of an aggregate between two seqs. Unless the owner is known to hold ($6),
-// only held events count.
-const hasFollowers = `
-select exists (select from {{schema}}.outbox where aggregate_id = $1 and seq > $2 and seq < $3 and aggregate_type = $4 and consumer = $5
-	and ` + whereUnsettled + ` and ($6 or tracked_status is not distinct from 'held'))`
-
-// checkFollowers refuses a replacement that the events behind its original would overtake. It runs after the insert,
-// so that it sees the events that have committed meanwhile.
-func (o Operator) checkFollowers(ctx context.Context, tx pgx.Tx, original Row, replacement int64, holds bool) error {
-	if original.Status == StatusSkipped { // an operator has already given up its place
-		return nil
-	}
-	var found bool
-	err := tx.QueryRow(ctx, o.schema().SQL(hasFollowers),
-		original.AggregateID, original.Seq, replacement, original.AggregateType, original.Consumer, holds).Scan(&found)
-	if err != nil {
-		return fmt.Errorf("outbox: replace event %s: %w", original.ID, err)
-	}
-	if !found {
-		return nil
-	}
-	return &StateError{Op: OpReplace, EventID: original.ID, Status: original.Status,
-		Reason: "it holds later events of its aggregate, which would overtake the edited copy. To keep the order, fix the handler and replay " +
-			"the event. To let them go first, skip it, then edit and replay it"}
 }
 
 // applyTo applies the edit to an event.

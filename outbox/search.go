@@ -69,9 +69,6 @@ func (q search) run(ctx context.Context) (items []Row, next pagePosition, err er
 	if _, err := q.tx.Exec(ctx, searchSettings); err != nil {
 		return nil, next, err
 	}
-	if waiting, found := q.query.waitingPart(); found {
-		return q.postponed(ctx, waiting)
-	}
 	if q.query.onlyFailures() {
 		return q.failures(ctx)
 	}
@@ -93,7 +90,7 @@ func (q search) run(ctx context.Context) (items []Row, next pagePosition, err er
 
 // budget returns how long the search may go on reading rows that do not match.
 func (q search) budget() time.Duration {
-	if q.query.Tenant != "" || q.query.hasWrittenFilter() || q.query.isWaitingPart() {
+	if q.query.Tenant != "" || q.query.hasWrittenFilter() {
 		return sparseBudget
 	}
 	return scanBudget

@@ -155,6 +155,6 @@ func (q *Query) addFailureStatus(c *clauses) {
 		c.add("not f.skipped and (f.next_retry_at is null) = $%d", *q.Exhausted)
 	}
 	if q.Planned != nil {
-		c.add("(f.planned or f.planned_in_order) = $%d", *q.Planned)
+		c.add("f.planned = $%d", *q.Planned)
 	}
 }

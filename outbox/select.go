@@ -106,10 +106,6 @@ func checkStates(op string, states []string) error {
 func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
 	query = q.selection(&c)
-	if waiting, found := q.waitingPart(); found && !q.isWaitingPart() {
-		c.conditions = nil
-		query += ` union all ` + waiting.selection(&c)
-	}
 	return query, c.args
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/identity"
-	"jetmesh/outbox/internal/hold"
+	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -66,11 +66,11 @@ from unnest(array['failed', 'retry', 'republish', 'redeliver']) s (state), later
 	select status, next_retry_at from {{schema}}.outbox where tracked_status between s.state and s.state order by tracked_status, seq limit $1
 ) f`
 
-// A HeldAggregate has events that wait behind an exhausted one; see mesh.Subscription.HoldOnFailure.
+// A HeldAggregate has events that wait behind an earlier one; see mesh.Subscription.Ordered.
 type HeldAggregate struct {
 	Consumer, AggregateType, AggregateID string
 
-	Head   string        // id of the event to replay or skip; "" if it has just been settled
+	Head   string        // id of the event that they wait for; "" if it has just been settled
 	Events int64         // held events
 	Oldest time.Duration // age of the oldest held event
 	// HeadInProgress says that the head is not exhausted: it waits, runs or is retried, and needs no operator.
@@ -89,7 +89,7 @@ func (s Schema) HeldAggregates(ctx context.Context, db Querier, limit int, consu
 		h.Oldest = seconds(oldest)
 		return h, err
 	}
-	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(hold.SelectAggregates), consumers, max(limit, 0))
+	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(line.SelectAggregates), consumers, max(limit, 0))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list held aggregates: %w", err)
 	}
@@ -113,7 +113,7 @@ func (s Schema) markHeld(ctx context.Context, db Querier, rows []Row) error {
 		Seq int64
 		ID  string
 	}
-	heads, err := store.QueryAll(ctx, db, pgx.RowToStructByPos[head], s.SQL(hold.SelectHeads), seqs)
+	heads, err := store.QueryAll(ctx, db, pgx.RowToStructByPos[head], s.SQL(line.SelectHeads), seqs)
 	for _, h := range heads {
 		pending[h.Seq].Held = true
 		pending[h.Seq].HeldBy = h.ID

@@ -2021,7 +2021,7 @@ type Event struct {
 	ErrorMessage  string    `json:"errorMessage,omitempty,omitzero"`
 	EventType     string    `json:"eventType"`
 
-	// Held pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure
+	// Held pending behind an earlier event of its aggregate, because its owner is ordered
 	Held bool `json:"held,omitempty,omitzero"`
 
 	// HeldBy id of that event; absent if it has just been settled
@@ -2110,12 +2110,9 @@ type EventCounts struct {
 	Listed bool `json:"listed"`
 
 	// Planned of retrying: postponed by their handler, which is no failure; absent if 0
-	Planned int `json:"planned,omitempty,omitzero"`
-
-	// PlannedInOrder of waiting: postponed by the handler of an ordered subscriber; absent if 0
-	PlannedInOrder int `json:"plannedInOrder,omitempty,omitzero"`
-	Retrying       int `json:"retrying"`
-	Running        int `json:"running"`
+	Planned  int `json:"planned,omitempty,omitzero"`
+	Retrying int `json:"retrying"`
+	Running  int `json:"running"`
 
 	// Scheduled absent if 0
 	Scheduled int `json:"scheduled,omitempty,omitzero"`
@@ -2143,7 +2140,7 @@ type EventDetail struct {
 	EventType     string            `json:"eventType"`
 	Headers       map[string]string `json:"headers,omitempty,omitzero"`
 
-	// Held pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure
+	// Held pending behind an earlier event of its aggregate, because its owner is ordered
 	Held bool `json:"held,omitempty,omitzero"`
 
 	// HeldBy id of that event; absent if it has just been settled
@@ -2297,7 +2294,7 @@ type EventFilter struct {
 	Fingerprint    Values `json:"fingerprint,omitempty,omitzero"`
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
+	// Planned true: postponed by their handler; false: the other failed or skipped events
 	Planned *bool `json:"planned,omitempty"`
 
 	// State one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted
@@ -3323,9 +3320,6 @@ type OverviewState string
 
 // Pace How fast a subscription's processes work, by their own reports. These are up to 10 s old while half of the slots are busy, and otherwise up to a minute
 type Pace struct {
-	// BehindPostponed later events of their aggregates; likewise
-	BehindPostponed int `json:"behindPostponed,omitempty,omitzero"`
-
 	// Busy running handlers, on average over ten seconds
 	Busy int `json:"busy"`
 
@@ -3341,12 +3335,6 @@ type Pace struct {
 
 	// PerMinute events handled
 	PerMinute int `json:"perMinute"`
-
-	// Postponed events that an ordered subscription has postponed; they are no backlog
-	Postponed int `json:"postponed,omitempty,omitzero"`
-
-	// PostponedAfterFailure of postponed: they have failed earlier, so their state is retrying, not waiting
-	PostponedAfterFailure int `json:"postponedAfterFailure,omitempty,omitzero"`
 
 	// RunSeconds mean of the runs that ended in the last minute; absent if none did
 	RunSeconds float64 `json:"runSeconds,omitempty,omitzero"`
@@ -3932,9 +3920,6 @@ type Subscription struct {
 	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
 	Health *SubscriptionHealth `json:"health,omitempty"`
 
-	// HoldOnFailure an exhausted event holds its aggregate until it is replayed with success or skipped
-	HoldOnFailure bool `json:"holdOnFailure,omitempty,omitzero"`
-
 	// Hung not in a list
 	Hung []HungHandlers `json:"hung,omitempty,omitzero"`
 
@@ -4480,7 +4465,7 @@ type WaitReason struct {
 	// By of paused; absent unless the pause was set through this API
 	By string `json:"by,omitempty,omitzero"`
 
-	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed_in_order: an ordered subscription has postponed it; no_handler: it is waiting, and its ordered subscription's process lacks a handler for its type; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
+	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
 	Code string `json:"code"`
 
 	// EventId of earlier_event; absent if that has just been settled
@@ -4492,7 +4477,7 @@ type WaitReason struct {
 	// Service that runs the subscription
 	Service string `json:"service,omitempty,omitzero"`
 
-	// Since of postponed: its first postponement, or an earlier failure. Of postponed_in_order and no_handler: since when
+	// Since of postponed: its first postponement, or an earlier failure
 	Since time.Time `json:"since,omitempty,omitzero"`
 
 	// Subscription the owner of its consumer
@@ -5429,7 +5414,7 @@ type CountEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
+	// Planned true: postponed by their handler; false: the other failed or skipped events
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
@@ -5491,7 +5476,7 @@ type ListEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
+	// Planned true: postponed by their handler; false: the other failed or skipped events
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
@@ -5574,7 +5559,7 @@ type ExportEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
-	// Planned true: postponed by their handler; false: the other failed or skipped events. With the state waiting, true also selects those of ordered subscribers that have never failed
+	// Planned true: postponed by their handler; false: the other failed or skipped events
 	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive

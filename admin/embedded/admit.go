@@ -49,9 +49,6 @@ func (s *Server) place(ctx context.Context, m *mesh.Mesh) error {
 			if sub.Name == d.Subscription && sub.Ordered && !d.Ordered {
 				to.Ordered = new(true)
 			}
-			if sub.Name == d.Subscription && sub.HoldOnFailure && !d.HoldOnFailure {
-				to.HoldOnFailure = new(true)
-			}
 		}
 		if to == (mesh.Settings{}) {
 			continue
@@ -59,7 +56,7 @@ func (s *Server) place(ctx context.Context, m *mesh.Mesh) error {
 		if err := m.SetSubscription(ctx, d.Subscription, to, 0); err != nil {
 			return err
 		}
-		s.cfg.Logger.Info().Str("subscription", d.Subscription).Msg("turned on Ordered or HoldOnFailure, as the code asks")
+		s.cfg.Logger.Info().Str("subscription", d.Subscription).Msg("turned on Ordered, as the code asks")
 	}
 	return m.Place(ctx, s.cfg.Subscriptions...)
 }

@@ -21,6 +21,5 @@ func OrderView(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 			return err
 		})
 	placed.Ordered = true // for both handlers, since they have one name
-	placed.HoldOnFailure = true
 	return []mesh.Subscription{placed, paid}
 }

@@ -44,9 +44,12 @@ var changes = []change{
 	{unsettled.or(unowned), failing, sameOrRaised, "the relay applies a failure or a postponement (settleRows)"},
 	{anyOf{handled}, failing, raised, "the relay applies the failure of a refill (settleRows)"},
 
-	// HoldOnFailure
-	{waiting.or(retryInStream, retryInRow), anyOf{held}, same, "the relay holds the event, or its owner returns it (holdRows, holdReturnedRows)"},
-	{anyOf{held}, anyOf{unsent}, same, "the relay releases the aggregate (releaseRows)"},
+	// Order
+	{waiting.or(retryInRow), anyOf{held}, same, "the event waits behind an earlier one (line.Hold)"},
+	{anyOf{held}, anyOf{sent}, same, "the relay has sent the event in its turn (markPublishedRows)"},
+	{anyOf{held}, anyOf{unsent}, same, "its owner has become unordered (line.Release)"},
+	{waiting.or(retryInStream, retryInRow), anyOf{unsent}, same, "its owner returns the event (returnRows)"},
+	{anyOf{handled, unowned}, anyOf{unsent}, raised, "an operator refills an ordered owner (reopenRows)"},
 
 	// Consumers without an owner
 	{anyOf{unowned}, anyOf{unsent}, raised, "the relay hands the event over to a new owner (handOverRows)"},

@@ -12,14 +12,8 @@ const (
 )
 
 // Postponed is the word that people see for an event whose handler has asked for the wait. In the API it is the code of
-// a reason, not a state. An ordered subscriber's events have the code PostponedInOrder.
-const (
-	Postponed        = "postponed"
-	PostponedInOrder = "postponed_in_order"
-)
-
-// IsPostponement reports whether the code of a reason says that the event is postponed.
-func IsPostponement(code string) bool { return code == Postponed || code == PostponedInOrder }
+// a reason, not a state.
+const Postponed = "postponed"
 
 // All lists the states.
 var All = []string{Scheduled, Waiting, Running, Retrying, Exhausted, Skipped, Handled}

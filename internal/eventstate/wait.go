@@ -28,7 +28,6 @@ const WaitSQL = `(case when o.status in ('pending', 'dispatching', 'failed') and
 
 // A StoredWait is the wait that a row has.
 type StoredWait struct {
-	Kind    Wait
-	InOrder bool // the event waits in the process of an ordered subscriber, not in its row
-	Since   time.Time
+	Kind  Wait
+	Since time.Time
 }

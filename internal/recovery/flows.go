@@ -52,7 +52,7 @@ func (v *Vanished) listRequests(ctx context.Context, db database, all receivers)
 		v.list(e, all[e.Consumer])
 	}
 	v.requests = nil
-	slices.SortFunc(v.Events, func(a, b VanishedEvent) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortStableFunc(v.Events, func(a, b VanishedEvent) int { return cmp.Compare(a.seq, b.seq) })
 	if err := v.dropSentReminders(ctx, db); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,8 +12,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/tenant"
@@ -143,11 +146,17 @@ func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstr
 	var batch []VanishedEvent
 	var lookupErr error
 	err = messages.Between(ctx, 1, state.LastSeq+1, func(msg *streamread.Message) bool {
-		if e, own := ownMessage(msg, sources); own {
-			batch = append(batch, e)
-			first = cmp.Or(first, e.seq)
+		var events []mesh.Event
+		if events, lookupErr = eventsOf(ctx, stream, msg); lookupErr != nil {
+			return false
 		}
-		if len(batch) == vanishedBatch {
+		for _, sent := range events {
+			if e, own := ownEvent(sent, msg, sources); own {
+				batch = append(batch, e)
+				first = cmp.Or(first, e.seq)
+			}
+		}
+		if len(batch) >= vanishedBatch {
 			lookupErr = v.add(ctx, db, messages, batch, all)
 			batch = nil
 		}
@@ -202,11 +211,29 @@ func with(names []string, name string) []string {
 	return names
 }
 
-func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own bool) {
-	e, err := mesh.ParseMessage(msg.Header, nil)
+// eventsOf returns the events of a message that was read without its body. Only the body of a run names them all.
+func eventsOf(ctx context.Context, stream jetstream.Stream, msg *streamread.Message) ([]mesh.Event, error) {
+	if msg.Header.Get(cloudevent.HdrRun) == "" {
+		return wire.EventsOf(msg.Header, nil), nil
+	}
+	whole, err := stream.GetMsg(ctx, msg.Seq)
+	if errors.Is(err, jetstream.ErrMsgNotFound) { // trimmed meanwhile
+		return wire.EventsOf(msg.Header, nil), nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read message %d: %w", msg.Seq, err)
+	}
+	events := wire.EventsOf(whole.Header, whole.Data)
+	for i := range events {
+		events[i].Payload = nil
+	}
+	return events, nil
+}
+
+func ownEvent(e mesh.Event, msg *streamread.Message, sources []string) (_ VanishedEvent, own bool) {
 	original := taps.Original(&e)
 	id := cmp.Or(e.Headers[mesh.PublishedIDHeader], original.ID)
-	if err != nil || !slices.Contains(sources, e.Source) || uuid.Validate(e.ID) != nil || uuid.Validate(id) != nil {
+	if !slices.Contains(sources, e.Source) || uuid.Validate(e.ID) != nil || uuid.Validate(id) != nil {
 		return VanishedEvent{}, false
 	}
 	if flowstate.IsOwn(e.Type, nil) { // a reply or timer stands for nothing that an operator could enter again

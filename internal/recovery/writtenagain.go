@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/sharedpayload"
@@ -47,7 +48,7 @@ func compareSuccessors(ctx context.Context, db database, messages streamread.Sou
 	if err != nil {
 		return err
 	}
-	undecided := map[uint64]int{} // by stream sequence
+	undecided := map[uint64][]int{} // by stream sequence
 	for i, s := range successors {
 		if s == nil {
 			continue
@@ -62,7 +63,7 @@ func compareSuccessors(ctx context.Context, db database, messages streamread.Sou
 		}
 		e.KeyReusedBy = s.ID
 		if sameTenant {
-			undecided[e.seq] = i
+			undecided[e.seq] = append(undecided[e.seq], i)
 		}
 	}
 	if len(undecided) == 0 {
@@ -71,13 +72,17 @@ func compareSuccessors(ctx context.Context, db database, messages streamread.Sou
 	seqs := slices.Sorted(maps.Keys(undecided))
 	messages.HeadersOnly = false
 	return messages.Between(ctx, seqs[0], seqs[len(seqs)-1]+1, func(msg *streamread.Message) bool {
-		i, wanted := undecided[msg.Seq]
-		if !wanted {
+		if undecided[msg.Seq] == nil {
 			return true
 		}
-		if sum := sha256.Sum256(msg.Data); hex.EncodeToString(sum[:]) == successors[i].Payload {
-			events[i].WrittenAgain = true
-			events[i].KeyReusedBy = ""
+		for _, sent := range wire.EventsOf(msg.Header, msg.Data) {
+			sum := sha256.Sum256(sent.Payload)
+			for _, i := range undecided[msg.Seq] {
+				if events[i].event.ID == sent.ID && hex.EncodeToString(sum[:]) == successors[i].Payload {
+					events[i].WrittenAgain = true
+					events[i].KeyReusedBy = ""
+				}
+			}
 		}
 		return true
 	})

@@ -82,10 +82,18 @@ func (e *Event) Message(subject, msgID string) *nats.Msg {
 // ParseMessage reads an event from a message's header and data. It does not copy data. Header keys are
 // case-insensitive, as CloudEvents requires. Event.Headers gets only the headers that a writer may set, see [Event]. On
 // success, ID, Source, Consumer and Type are safe to use in subjects and keys.
+//
+// One message may carry several events of an aggregate to an ordered subscriber. ParseMessage returns the first.
 func ParseMessage(header nats.Header, data []byte) (Event, error) {
+	parts, err := cloudevent.ParseRun(header, data)
+	if err != nil {
+		return Event{}, fmt.Errorf("mesh: message is not an event: %w", err)
+	}
+	if parts != nil {
+		header, data = parts[0].Header, parts[0].Data
+	}
 	e := Event{Payload: data}
 	var version string
-	var err error
 	text := func(dst *string, key, value string) {
 		*dst = cloudevent.PercentDecode(value)
 		if !utf8.ValidString(*dst) {

@@ -9,17 +9,16 @@ type Checkpoint struct {
 	Subscription  string    `json:"subscription"`
 	Kind          string    `json:"kind"`
 	Consumers     []string  `json:"consumers"`
-	Ordered       bool      `json:"ordered,omitempty"`       // the subscription is Ordered
-	HoldOnFailure bool      `json:"holdOnFailure,omitempty"` // the subscription has HoldOnFailure
-	FairBy        string    `json:"fairBy,omitempty"`        // the subscription's FairBy
-	StreamCreated time.Time `json:"streamCreated"`           // distinguishes the stream from a recreated one
-	Seq           uint64    `json:"seq"`                     // stream sequence up to which every message is acked
-	At            time.Time `json:"at"`                      // when it was saved, by the server's clock
-	PausedUntil   time.Time `json:"pausedUntil,omitzero"`    // set by mesh.Mesh.PauseSubscription
-	PausedBy      string    `json:"pausedBy,omitempty"`      // who set the pause through the admin API
-	Service       string    `json:"service,omitempty"`       // the service that last started the subscription
-	Renames       []Rename  `json:"renames,omitempty"`       // the subscription's former names, oldest first
-	RenamedTo     string    `json:"renamedTo,omitempty"`     // the subscription that replaced this one
+	Ordered       bool      `json:"ordered,omitempty"`    // the subscription is Ordered
+	FairBy        string    `json:"fairBy,omitempty"`     // the subscription's FairBy
+	StreamCreated time.Time `json:"streamCreated"`        // distinguishes the stream from a recreated one
+	Seq           uint64    `json:"seq"`                  // stream sequence up to which every message is acked
+	At            time.Time `json:"at"`                   // when it was saved, by the server's clock
+	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // set by mesh.Mesh.PauseSubscription
+	PausedBy      string    `json:"pausedBy,omitempty"`   // who set the pause through the admin API
+	Service       string    `json:"service,omitempty"`    // the service that last started the subscription
+	Renames       []Rename  `json:"renames,omitempty"`    // the subscription's former names, oldest first
+	RenamedTo     string    `json:"renamedTo,omitempty"`  // the subscription that replaced this one
 }
 
 // A Rename records a former name of a subscription.

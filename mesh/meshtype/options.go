@@ -8,9 +8,8 @@ const MaxPause = 366 * 24 * time.Hour
 // Settings are the fields of a mesh.Subscription that are stored in its durable. A zero field leaves the setting
 // unchanged.
 type Settings struct {
-	AckWait       time.Duration
-	Ordered       *bool
-	HoldOnFailure *bool
+	AckWait time.Duration
+	Ordered *bool
 }
 
 // RefilterOptions of mesh.Mesh.RefilterSubscription.

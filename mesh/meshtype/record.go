@@ -125,12 +125,10 @@ type Attempt struct {
 	ErrorMessage string        `json:"errorMessage,omitempty"` // for a success, the text given to mesh.Delivery.Note
 }
 
-// A BlockedKey is an aggregate whose events wait behind a failed event in an ordered subscription, until that event
-// succeeds, is exhausted, or is skipped by an operator.
+// A BlockedKey is an aggregate whose events wait behind a retrying event in an ordered subscription.
 type BlockedKey struct {
 	AggregateType, AggregateID string
 	Head                       Record    // record of the event that blocks the others
 	Since                      time.Time // when the blocking event first failed
 	NextRetryAt                time.Time // when the blocking event is retried
-	Followers                  int       // events waiting behind the blocking event; -1 if unknown
 }

@@ -52,7 +52,8 @@ type Durable struct {
 
 	AckWait time.Duration `json:"-"` // how long NATS waits for an ack or a heartbeat before it delivers again
 
-	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event blocks its aggregate
+	// HeldBefore says that the events that release 0.8 has left exhausted hold their aggregates.
+	HeldBefore bool `json:"-"`
 
 	FairBy    string     `json:"fairBy,omitempty"`    // the header whose values are served in turn
 	FairQueue *FairQueue `json:"fairQueue,omitempty"` // nil if no event waits for its turn; mesh.Mesh.Durable leaves it out

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/hold"
+	"jetmesh/outbox/internal/line"
 )
 
 // Settle runs the relay and the handlers until every event is handled, skipped, exhausted, or held behind an exhausted
@@ -62,7 +62,7 @@ func (e *Env) start(chosen func(mesh.Subscription) bool) {
 const countEvents = `
 select count(*), count(*) filter (where (consumer = any($2) or consumer = any($1) and status = 'pending' and published_at is null and log_position is null)
 			and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
-			and not ` + hold.Blocked + `
+			and not ` + line.Blocked + `
 		or unowned and consumer = any($2) and (select unowned_from from {{schema}}.meta) ? consumer),
 	(select count(*) from ` + dueEvents + ` where not taken) + (select count(*) from {{schema}}.recurring where check_at <= now()), ` + countUncopied + `
 	+ (select count(*) from {{schema}}.outbox o where ` + taps.Uncopied + `)

@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/hold"
+	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
@@ -190,7 +190,7 @@ func (r reader) addHeads(ctx context.Context, events []Event) error {
 	}
 	var seq int64
 	var head string
-	rows, _ := r.tx.Query(ctx, r.SQL(hold.SelectHeads), slices.Collect(maps.Keys(held))) // ForEachRow returns the error
+	rows, _ := r.tx.Query(ctx, r.SQL(line.SelectHeads), slices.Collect(maps.Keys(held))) // ForEachRow returns the error
 	_, err := pgx.ForEachRow(rows, []any{&seq, &head}, func() error {
 		held[seq].HeldBy = head
 		return nil

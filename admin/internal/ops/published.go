@@ -92,7 +92,7 @@ func (r eventReader) describePublished(e *published.Event, waits map[int64]event
 			status.EventState, status.Running, status.WaitReason = r.explain(&row, waits[s.CopySeq])
 			byState[status.EventState]++
 		}
-		if eventstate.IsPostponement(status.WaitReason.Code) {
+		if status.WaitReason.Code == eventstate.Postponed {
 			planned[string(status.EventState)]++
 		}
 		if access.ActorOf(r.ctx).MissingPermission(access.ViewEvents, s.Consumer) == "" {

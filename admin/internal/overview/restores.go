@@ -57,7 +57,7 @@ func lostRowCauses(letters []mesh.DeadLetter) (causes []cause) {
 		}
 	}
 	add(lost, "rows_lost", "%s has %s without a row, as after a restore.", "dead letter",
-		"Fix the cause and run jetmesh dead replay, or run jetmesh dead discard. With HoldOnFailure, the events that they held are lost.")
+		"Fix the cause and run jetmesh dead replay, or run jetmesh dead discard. The events that they held are lost.")
 	add(dropped, action.CodeClash, "%s has dropped %s, because earlier events have had the same keys.", "new event",
 		"jetmesh recover lists each beside the earlier event. Run it with jetmesh dead replay, or dismiss it with jetmesh dead discard.")
 	return causes

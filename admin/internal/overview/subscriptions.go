@@ -173,13 +173,19 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []cause) {
 		e := &snap.Endpoints[i]
 		failing[e.Subscription] = !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero()
 	}
-	t, backlogs := snapshot.Tally{Blocked: snap.Blocked}, snap.Backlogs()
+	held := map[string]int{} // by the event that they wait for
+	for _, h := range snap.Held {
+		held[h.Head] = int(h.Events)
+	}
 	for _, name := range slices.Sorted(maps.Keys(snap.Blocked)) {
 		if failing[name] {
 			continue
 		}
 		keys := snap.Blocked[name]
-		first := &keys[0]
+		first, waiting := &keys[0], 0
+		for i := range keys {
+			waiting += held[keys[i].Head.EventID]
+		}
 		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
 		if len(keys) > 1 {
 			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, quantity.Of(len(keys)-1, "other aggregate"))
@@ -187,7 +193,7 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []cause) {
 		causes = append(causes, codedCause(client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
 			DisplayText:  fmt.Sprintf("%s waiting in %s, behind a retrying event.", subject, name),
-			Subscription: name, Count: t.Counts(name, 0, backlogs[name].Unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
+			Subscription: name, Count: waiting, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
 		}))
 	}
 	return causes

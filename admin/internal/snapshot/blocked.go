@@ -4,7 +4,7 @@ import "context"
 
 // readBlocked reads the blocked aggregates of ordered subscriptions. It must run after the subscriptions and endpoints
 // were read.
-func (c *Cache) readBlocked(ctx context.Context, snap *Snapshot) error {
+func (c *Cache) readBlocked(_ context.Context, snap *Snapshot) error {
 	ordered := map[string]bool{}
 	for i := range snap.Subscriptions {
 		if d := snap.Subscriptions[i].Durable; d != nil && d.Ordered {
@@ -16,22 +16,14 @@ func (c *Cache) readBlocked(ctx context.Context, snap *Snapshot) error {
 			ordered[snap.Endpoints[i].Subscription] = true
 		}
 	}
-	blocked, err := c.deps.Failures.Blocked(ctx, ordered)
-	if err == nil {
-		snap.Blocked = blocked
-	}
-	return err
+	snap.Blocked = c.deps.Failures.Blocked(ordered)
+	return nil
 }
 
 // MaxHeld bounds the held aggregates in a snapshot.
 const MaxHeld = 200
 
-// readHeld reads the aggregates whose events wait behind a failed event. It must run after the failures were read,
-// because it sends no query if there are none.
+// readHeld reads the aggregates whose events wait behind an earlier one.
 func (c *Cache) readHeld(ctx context.Context, tx sharedTx, snap *Snapshot) error {
-	if len(snap.Failures) == 0 {
-		snap.Held = nil
-		return nil
-	}
 	return storeOnSuccess(&snap.Held)(c.deps.Schema.HeldAggregates(ctx, tx, MaxHeld))
 }

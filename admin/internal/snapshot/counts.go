@@ -21,6 +21,7 @@ type Tally struct {
 	ofType   map[typeKey]client.TypeFailures
 	retrying []retryingGroup
 	overtime map[string]view.Overtime
+	held     map[string]int // events by subscription
 	Blocked  map[string][]mesh.BlockedKey
 	snap     *Snapshot
 	stale    bool // the failure records may be out of date
@@ -76,6 +77,10 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 		}
 	}
 	owners := s.Owners()
+	t.held = map[string]int{}
+	for _, h := range s.Held {
+		t.held[owners[h.Consumer]] += int(h.Events)
+	}
 	for _, groups := range [][]outbox.FailureGroup{s.Failures, s.unlistedFailures} {
 		for i := range groups {
 			g := &groups[i]
@@ -98,12 +103,8 @@ func (t *Tally) FailuresOfType(c *client.Cause) client.TypeFailures {
 func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	f := t.failures[name]
 	c := client.Counts{Retrying: f.retrying, Planned: f.planned, Exhausted: f.exhausted, Skipped: f.skipped, BlockedAggregates: len(t.Blocked[name]), Incomplete: t.partial}
-	running := max(unacked-f.unacked, 0)
-	for i := range t.Blocked[name] {
-		c.Blocked += max(t.Blocked[name][i].Followers, 0)
-	}
-	c.Blocked = min(c.Blocked, running)
-	c.InFlight = running - c.Blocked
+	c.InFlight = max(unacked-f.unacked, 0)
+	c.Blocked = t.held[name]
 	c.Pending = undelivered
 	if strings.HasPrefix(name, hookstream.QueuePrefix) { // a queue's messages include its retrying events
 		c.Pending = max(undelivered-max(f.unacked-unacked, 0), 0)

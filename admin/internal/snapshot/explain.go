@@ -28,7 +28,6 @@ const (
 	noProcess      = "no_process"
 	Paused         = "paused"
 	earlierEvent   = "earlier_event"
-	noHandler      = "no_handler"
 	queued         = "queued"
 	unknown        = "unknown"
 )
@@ -77,7 +76,7 @@ func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state cl
 		return state, running, why
 	}
 	o := x.ownerOf(r.Consumer)
-	return state, running, o.named(x.reason(r, wait, o))
+	return state, running, o.named(x.reason(r, o))
 }
 
 // Obstacle returns why an unsettled row cannot run. A queue, a backoff or a postponement is no obstacle.
@@ -110,17 +109,7 @@ func (o *owner) named(why client.WaitReason) client.WaitReason {
 
 // postponement leaves out the handler's reason. That is the event's error, which not every caller may read.
 func postponement(r *outbox.Row, wait eventstate.StoredWait) client.WaitReason {
-	why := client.WaitReason{Code: eventstate.PostponedInOrder, Since: wait.Since.UTC()}
-	switch {
-	case !wait.InOrder:
-		why.Code = eventstate.Postponed
-		why.Until = r.NextRetryAt.UTC()
-		why.Text = "Its handler has asked to run it later. This is no failure."
-	case r.Status == outbox.StatusFailed:
-		why.Text = "It has failed earlier, but its handler has postponed it since."
-	default:
-		why.Text = "Its handler has postponed it, which is no failure. Later events of its aggregate wait for it."
-	}
+	why := client.WaitReason{Code: eventstate.Postponed, Since: wait.Since.UTC(), Until: r.NextRetryAt.UTC(), Text: "Its handler has asked to run it later. This is no failure."}
 	if wait.Kind == eventstate.WaitCancelled {
 		why.Text = "An operator has cancelled its run, so it runs again. This is no failure."
 	}
@@ -128,7 +117,7 @@ func postponement(r *outbox.Row, wait eventstate.StoredWait) client.WaitReason {
 }
 
 // reason names the first obstacle on the event's way.
-func (x *Explainer) reason(r *outbox.Row, wait eventstate.StoredWait, o *owner) client.WaitReason {
+func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 	relayMissing := x.snap.Relay.Source != "" && x.snap.Relay.LeaseHolder == ""
 	switch {
 	case r.Held:
@@ -152,10 +141,6 @@ func (x *Explainer) reason(r *outbox.Row, wait eventstate.StoredWait, o *owner) 
 			why.Text += " That event was skipped, but its handler is still running."
 		}
 		return why
-	case wait.InOrder && wait.Kind.IsPlanned():
-		return postponement(r, wait)
-	case wait.Kind == eventstate.WaitNoHandler:
-		return client.WaitReason{Code: noHandler, Since: wait.Since.UTC(), Text: "It waits for a process of " + r.Consumer + " that has a handler for its type."}
 	case relayMissing:
 		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
 	}

@@ -18,6 +18,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
@@ -266,8 +267,10 @@ func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStre
 	if err != nil {
 		return nil, 0, fmt.Errorf("mesh: read message %d: %w", r.StreamSeq, err)
 	}
-	if e, err := mesh.ParseMessage(msg.Header, msg.Data); err == nil && e.ID == r.ID {
-		return msg, e.Generation, nil
+	for _, e := range wire.EventsOf(msg.Header, msg.Data) {
+		if e.ID == r.ID {
+			return msg, e.Generation, nil
+		}
 	}
 	return nil, 0, nil // the stream was recreated, and another event has this sequence
 }

@@ -13,7 +13,7 @@ import (
 // maxHeldAggregates bounds the aggregates that checkHeldEvents counts.
 const maxHeldAggregates = 1000
 
-// checkHeldEvents reports events that wait because their subscription sets HoldOnFailure.
+// checkHeldEvents reports events that wait behind an exhausted one.
 var checkHeldEvents = check{"outbox.held", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	var held []outbox.HeldAggregate
 	err = e.read(ctx, func(tx pgx.Tx) error {

@@ -110,7 +110,7 @@ var descriptions = []struct {
 		{"outbox.failed", "docs/operating/runbook.md#failed-events",
 			"Events are retrying or exhausted."},
 		{"outbox.held", "docs/operating/runbook.md#held-events",
-			"An exhausted event holds back the later events of its aggregate, because the subscriber sets `HoldOnFailure`."},
+			"An exhausted event holds back the later events of its aggregate, because the subscriber is ordered."},
 		{"outbox.skipped", "",
 			"A handler ran an event although an operator had skipped the event. Undo the handler's effect."},
 		{"outbox.scheduled", "",

@@ -110,12 +110,9 @@ func (e *examination) excusePlannedWaits(findings []Finding) {
 			if !slices.Contains(s.Consumers, f.Subject) {
 				continue
 			}
-			postponed := e.health.PostponedInOrder(s.Name) // by a running process
 			switch run := e.health.LongRunBefore(s.Name, id, time.Duration(secs)*time.Second); {
 			case run != "":
 				f.Found = run + ", which is within its Timeout"
-			case postponed.Events > 0 && f.Facts["wait"] == string(eventstate.WaitPostponed):
-				f.Found = "its handler has postponed event " + id
 			case head != "" && s.Durable != nil && s.Durable.Ordered:
 				f.Found = "event " + id + " waits for the retry of event " + head
 			default:

@@ -39,7 +39,7 @@ func (f *Facts) BacklogRemedy(d *mesh.Durable, usual string) string {
 	case use.concurrency >= nearLimit:
 		return "it has reached its Limit: find out why the handler is slow, or raise the Limit's Concurrency"
 	case d.Ordered:
-		return "find out why the handler is slow; if the events belong to many aggregates, raise its Concurrency or Limit. Only one process runs an ordered subscriber"
+		return "find out why the handler is slow; if the events belong to many aggregates, raise its Concurrency or Limit, or run more processes"
 	}
 	return usual
 }

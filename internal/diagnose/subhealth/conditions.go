@@ -142,7 +142,7 @@ func (s *subject) stall() {
 		return // the Timeout says how long a handler may take
 	}
 	d, since := s.sub.Durable, s.backlogSince()
-	if d == nil || since.IsZero() || IsWebhooks(s.sub) || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
+	if d == nil || since.IsZero() || IsWebhooks(s.sub) {
 		return
 	}
 	if d.AckedAt.After(since) {
@@ -235,11 +235,8 @@ func (s *subject) retries() {
 	s.add(c)
 }
 
-// waitingAsPlanned counts the unacked messages that are retrying or postponed, and those behind a postponed one.
-func (s *subject) waitingAsPlanned() int {
-	postponed := s.PostponedInOrder(s.sub.Name)
-	return s.failures.Retrying - s.failures.Postponed + postponed.Events - postponed.Failed + postponed.Followers
-}
+// waitingAsPlanned counts the unacked messages that are retrying.
+func (s *subject) waitingAsPlanned() int { return s.failures.Retrying - s.failures.Postponed }
 
 // backlogSince returns since when an event has waited whose wait is not planned, or zero.
 func (s *subject) backlogSince() time.Time {
@@ -247,9 +244,6 @@ func (s *subject) backlogSince() time.Time {
 	case s.waiting <= s.waitingAsPlanned() || s.waitsOnPurpose():
 		return time.Time{}
 	case s.waitingAsPlanned() > 0:
-		if since := s.surplusSince[s.sub.Name]; !since.IsZero() && since.Before(s.ages.backlog) {
-			return since
-		}
 		return s.ages.backlog
 	}
 	return s.ages.oldest

@@ -37,13 +37,11 @@ type Facts struct {
 	troubled       map[string][]*roster.Process // the processes that report hung, starved or busy handlers
 	handlers       map[string]int               // how many events its processes can handle at once
 	servedSince    map[string]time.Time         // the start of its oldest running process
-	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
 	poolHolders    map[string]string            // who holds the connections for which its events wait, in one process
 	missing        map[string][]roster.MissingHandler
 	limitUse       map[string]limitUse
 	workedAt       map[string]workedAt
-	postponed      map[string]roster.Postponed // of ordered subscriptions
-	crashes        map[string][]time.Time      // the starts of processes that died before their first heartbeat
+	crashes        map[string][]time.Time // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	waits          map[string][]processWait        // for the database that the subscription is bound to
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -77,11 +75,9 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.webhooksListed = false
 	f.handlers = map[string]int{}
 	f.servedSince = map[string]time.Time{}
-	f.surplusSince = map[string]time.Time{}
 	f.poolHolders = map[string]string{}
 	f.limitUse = map[string]limitUse{}
 	f.workedAt = map[string]workedAt{}
-	f.postponed = roster.PostponedInOrder(processes, f.Now)
 	f.missing = roster.MissingHandlers(processes, f.Now)
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
@@ -106,9 +102,6 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			} else if p.SeenAt.Sub(p.StartedAt) < roster.HeartbeatInterval && !p.Stopping {
 				f.crashes[sub.Name] = append(f.crashes[sub.Name], p.StartedAt)
 			}
-			if since := f.surplusSince[sub.Name]; !sub.SurplusSince.IsZero() && (since.IsZero() || sub.SurplusSince.Before(since)) {
-				f.surplusSince[sub.Name] = sub.SurplusSince
-			}
 			if len(p.Hung)+len(p.Starved)+len(p.Busy) > 0 && silent <= roster.HungReportTTL {
 				f.troubled[sub.Name] = append(f.troubled[sub.Name], p)
 			}
@@ -119,11 +112,6 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 // WaitsForConnections reports whether a subscription's events wait for the connections that handlers share.
 func (f *Facts) WaitsForConnections(subscription string) bool {
 	return f.poolHolders[subscription] != ""
-}
-
-// PostponedInOrder returns the events that an ordered subscription has postponed.
-func (f *Facts) PostponedInOrder(subscription string) roster.Postponed {
-	return f.postponed[subscription]
 }
 
 // SetSubscribers takes facts from the state of topics, which may be nil. Set Now first.

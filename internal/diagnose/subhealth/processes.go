@@ -104,9 +104,6 @@ func (s *subject) starvation() {
 			if starved.Outage != "" {
 				c.Evidence += ": " + s.ErrorText(starved.Outage)
 				c.Remedy = "bring the handlers' Postgres back, or correct its address, login or limit of connections"
-				if d := s.sub.Durable; d != nil && d.Ordered {
-					c.Remedy += "; if another process can connect, stop this one, so that the other takes over"
-				}
 				c.Outage = c.Level == Attention
 			}
 			s.add(c)

@@ -44,24 +44,24 @@ func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state
 // heldAggregatesTimeout bounds the query for aggregates whose events wait behind an exhausted event.
 const heldAggregatesTimeout = 2 * time.Second
 
-// addHeld adds to the blocked aggregates those whose events wait in this outbox behind an exhausted event. It leaves
-// them out while Postgres is down, so that the subscription can still be seen and paused.
+// addHeld adds to the blocked aggregates those whose events wait in this outbox behind another. It leaves them
+// out while Postgres is down, so that the subscription can still be seen and paused.
 func (s Sources) addHeld(ctx context.Context, sub *client.Subscription) {
-	if !sub.HoldOnFailure || s.DB == nil {
+	if !sub.Ordered || s.DB == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, heldAggregatesTimeout)
 	defer cancel()
-	held, _ := s.Schema.HeldAggregates(ctx, s.DB, MaxBlocked-len(sub.BlockedKeys), sub.Consumers...)
+	held, _ := s.Schema.HeldAggregates(ctx, s.DB, MaxBlocked, sub.Consumers...)
 	for _, h := range held {
 		switch i := slices.IndexFunc(sub.BlockedAggregates, func(b client.BlockedAggregate) bool { return b.EventId == h.Head }); {
 		case h.Head == "": // no event holds the aggregate any more, so it is about to be released
-		case i >= 0: // the blocking event was replayed and is retrying, so it is listed already
+		case i >= 0: // the blocking event is retrying, so it is listed already
 			sub.BlockedAggregates[i].Blocked += int(h.Events)
-		default:
+		case len(sub.BlockedKeys) < MaxBlocked:
 			sub.BlockedKeys = append(sub.BlockedKeys, h.AggregateType+"/"+h.AggregateID)
 			sub.BlockedAggregates = append(sub.BlockedAggregates, client.BlockedAggregate{
-				AggregateType: h.AggregateType, AggregateId: h.AggregateID, EventId: h.Head, Held: true, Blocked: int(h.Events),
+				AggregateType: h.AggregateType, AggregateId: h.AggregateID, EventId: h.Head, Held: !h.HeadInProgress, Blocked: int(h.Events),
 				Since: s.Mesh.Now().Add(-h.Oldest).UTC(),
 			})
 		}
@@ -82,7 +82,7 @@ func BlockedKeys(blocked []mesh.BlockedKey, limit int) (keys []string) {
 func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregate) {
 	for i := range min(len(blocked), MaxBlocked) {
 		b := &blocked[i]
-		list = append(list, client.BlockedAggregate{AggregateType: b.AggregateType, AggregateId: b.AggregateID, EventId: b.Head.EventID, Since: b.Since.UTC(), Blocked: max(b.Followers, 0)})
+		list = append(list, client.BlockedAggregate{AggregateType: b.AggregateType, AggregateId: b.AggregateID, EventId: b.Head.EventID, Since: b.Since.UTC()})
 	}
 	return list
 }

@@ -74,11 +74,10 @@ func (s FailureSample) Origin(processes []roster.Process, now time.Time) client.
 	return origin
 }
 
-// isTakenBy reports whether a process gets a share of the sample's events. An ordered subscription runs in one process
-// at a time.
+// isTakenBy reports whether a process gets a share of the sample's events.
 func (s FailureSample) isTakenBy(p *roster.Process) bool {
 	info := p.Subscription(s.Subscription)
-	if info == nil || info.Ordered || p.Stopping {
+	if info == nil || p.Stopping {
 		return false
 	}
 	types := info.Routes[s.Consumer]

@@ -28,11 +28,7 @@ func PaceOf(subscription string, processes []roster.Process, now time.Time) *cli
 		if pace == nil {
 			pace = &client.Pace{}
 		}
-		if load.Ordered {
-			pace.Slots = max(pace.Slots, load.Slots)
-		} else {
-			pace.Slots += load.Slots
-		}
+		pace.Slots += load.Slots
 		pace.PerMinute += load.PerMinute
 		if holders := info.ConnectionHolders; len(holders) > 0 {
 			pace.ConnectionHolders = holders.String() + " in process " + processes[i].Instance
@@ -48,10 +44,6 @@ func PaceOf(subscription string, processes []roster.Process, now time.Time) *cli
 	if limit > 0 {
 		pace.Slots = min(pace.Slots, limit)
 	}
-	postponed := roster.PostponedInOrder(processes, now)[subscription]
-	pace.Postponed = postponed.Events
-	pace.PostponedAfterFailure = postponed.Failed
-	pace.BehindPostponed = postponed.Followers
 	pace.Busy = min(int(math.Round(busy)), pace.Slots)
 	pace.RunSeconds = runTime.Seconds() / float64(max(runs, 1))
 	return pace
@@ -78,7 +70,7 @@ func Estimate(sub *client.Subscription, fall *float64) {
 	}
 	pace.Trend = ""
 	pace.CatchUpSeconds = 0
-	backlog := Backlog(sub.States) - (pace.Postponed - pace.PostponedAfterFailure) - pace.BehindPostponed
+	backlog := Backlog(sub.States)
 	if backlog <= pace.Slots || sub.Paused {
 		return
 	}

@@ -58,7 +58,6 @@ func (r *RowCounts) States(consumers []string, processes []roster.Process) *clie
 		for _, c := range r.ByConsumer[consumer] {
 			*byState[c.State] += c.Events
 			sum.Planned += c.Planned
-			sum.PlannedInOrder += c.PlannedInOrder
 		}
 		sum.WithoutCopy += r.uncopied[consumer]
 	}
@@ -115,7 +114,6 @@ func AddStates(sum, c *client.EventCounts) {
 	sum.Running += c.Running
 	sum.Retrying += c.Retrying
 	sum.Planned += c.Planned
-	sum.PlannedInOrder += c.PlannedInOrder
 	sum.Exhausted += c.Exhausted
 	sum.Skipped += c.Skipped
 	sum.Handled += c.Handled

@@ -2,13 +2,10 @@ package consume
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/action"
@@ -17,7 +14,6 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -27,73 +23,28 @@ import (
 // prepare parses the event and reports whether to call the handler. If it returns false, the message needs no further
 // work.
 func (d *delivery) prepare(ctx context.Context) (call bool) {
-	if !d.load(ctx) {
-		return false
-	}
-	var err error
-	if d.meta, err = d.msg.Metadata(); err != nil {
-		d.r.log.Error().Err(err).Msg("message without JetStream metadata")
-		d.r.slots.forget(d)
-		return false
-	}
-	d.r.meters.delivery(d.meta.NumDelivered)
-	if d.event, err = event.ParseMessage(d.msg.Headers(), d.msg.Data()); err != nil {
-		d.reject(ctx, err)
-		return false
-	}
-	if d.shouldSkip() {
-		d.finish(ctx, settlement{answer: message.Ack})
-		return false
-	}
-	if d.yieldToRepair(ctx) {
-		return false
+	if !d.isCarried {
+		d.r.meters.delivery(d.meta.NumDelivered)
+		if err := d.parse(); err != nil {
+			d.reject(ctx, err)
+			return false
+		}
 	}
 	d.attempt = d.event.LastAttempt + 1
-	return d.admit(ctx)
-}
-
-// load reads the content of an unloaded message before its handler runs. It returns false if the message is gone or ctx
-// has ended.
-func (d *delivery) load(ctx context.Context) bool {
-	h := d.ordered
-	if h == nil {
-		return true
-	}
-	if interruptions := d.r.interruptions(); interruptions != h.interruptions {
-		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
-		// read its record.
-		d.r.slots.mu.Lock()
-		h.interruptions = interruptions
-		d.interruptions = interruptions
-		h.tries++
-		d.r.slots.mu.Unlock()
-	}
-	if h.loaded {
-		d.readAt = h.readAt
-		return true
-	}
-	defer h.o.readAhead(ctx, h)()
-	var msg *jetstream.RawStreamMsg
-	ok := d.r.pool.retryUntilDone(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
-		msg, err = h.read(ctx)
-		return err
-	})
 	switch {
-	case !ok:
-		d.r.slots.forget(d)
+	case d.shouldSkip():
+		d.finish(ctx, settlement{answer: (*message).Ack})
 		return false
-	case msg == nil:
-		// The message was purged or lost with its stream, and later ones may be gone too. The relay republishes its
-		// row. Restart, so that the server redelivers the remaining messages.
-		h.o.restart(fmt.Errorf("message %d is gone", h.seq))
-		d.r.slots.forget(d)
+	case d.lacksRun():
+		d.returnToRow(ctx, d.attempt)
+		return false
+	case !d.fitsRun():
+		d.putBack(ctx)
+		return false
+	case d.yieldToRepair(ctx):
 		return false
 	}
-	d.r.slots.mu.Lock()
-	h.reloadLocked(msg)
-	d.readAt = h.readAt
-	d.r.slots.mu.Unlock()
-	return true
+	return d.admit(ctx)
 }
 
 // shouldSkip reports whether to ack a message without running a handler. That is the case if the event was already
@@ -108,7 +59,7 @@ func (d *delivery) shouldSkip() bool {
 // allow the start, a transactional handler must have its connection, and the subscription must not be paused. The pause is
 // checked last, because it may begin during any wait. If admit returns false, the message needs no further work.
 func (d *delivery) admit(ctx context.Context) bool {
-	if !d.due(ctx) || d.returnIfHeld(ctx) {
+	if !d.due(ctx) || d.returnIfInDoubt(ctx) {
 		return false
 	}
 	admit := d.awaitLimit
@@ -124,13 +75,13 @@ func (d *delivery) admit(ctx context.Context) bool {
 		d.putBack(ctx)
 		return false
 	}
-	return true
+	return !d.returnIfInDoubt(ctx) // the process may have been cut off while it waited
 }
 
 // due reports whether the event's next attempt is due. It reads the failure record if an earlier attempt or an operator
 // may have written one.
 func (d *delivery) due(ctx context.Context) bool {
-	first := d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.maybeSentBefore() && d.event.Headers[taps.HeaderRecorded] == ""
+	first := d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.line.returned && !d.maybeSentBefore() && d.event.Headers[taps.HeaderRecorded] == ""
 	if first && !d.r.pool.decided.MayHave(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHaveRecord(d.event.ID, d.interruptions) {
 		return true
 	}
@@ -139,7 +90,6 @@ func (d *delivery) due(ctx context.Context) bool {
 	if !loaded {
 		return false
 	}
-	d.replayInPlace()
 	d.carryFunctionOver()
 	return !d.applyRecord(ctx)
 }
@@ -193,22 +143,6 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 	return ok
 }
 
-// replayInPlace runs an operator's replay on the buffered message that blocks an ordered aggregate. The replay's own
-// message cannot run first, because it is queued behind the aggregate's later events. When its turn comes, it finds the
-// result in the failure record. With HoldOnFailure this is not needed, because the outbox keeps the order.
-func (d *delivery) replayInPlace() {
-	rec := d.record
-	if d.ordered == nil || rec == nil || d.r.sub.HoldOnFailure || rec.Generation <= d.event.Generation {
-		return
-	}
-	retrying := rec.Status == meshtype.RecordFailed && !rec.Exhausted && !rec.Marked // perhaps in an earlier process
-	if rec.Status == meshtype.RecordReplaying || retrying {
-		d.event.Generation = rec.Generation
-		d.event.Failures = 0
-		d.event.LastAttempt = 0
-	}
-}
-
 // applyRecord answers the message without running the handler if the failure record already decides the result, and
 // then returns true. It returns false if the next attempt is due.
 func (d *delivery) applyRecord(ctx context.Context) bool {
@@ -218,7 +152,7 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 		return false
 	case rec.Generation > d.event.Generation:
 		// An operator has since replayed, skipped or marked the event, so this message is obsolete.
-		d.finish(ctx, settlement{answer: message.Ack})
+		d.dropObsolete(ctx)
 	case rec.Generation < d.event.Generation:
 		// The record is from an earlier generation. If the relay handed the event over to a new owner before it had
 		// applied the last outcome, that failure still counts. After a replay, the attempts begin at 1.
@@ -231,7 +165,7 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
 		return false
 	case rec.Status == meshtype.RecordDispatched:
-		d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: message.Ack})
+		d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: (*message).Ack})
 	case rec.Exhausted:
 		d.deadLetter(ctx)
 	case rec.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry:
@@ -261,44 +195,6 @@ func (d *delivery) resendOutcome(ctx context.Context) {
 	d.r.pool.outcomes.add(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(rec)})
 }
 
-// returnIfHeld returns the event to its outbox if HoldOnFailure does not allow it to run yet. It reports whether it
-// returned the event.
-func (d *delivery) returnIfHeld(ctx context.Context) bool {
-	if !d.r.sub.HoldOnFailure || d.event.Source == "" || d.admitInOrder() {
-		return false
-	}
-	o := d.outcome()
-	o.Code = wire.CodeHeld
-	o.Message = "the subscription sets HoldOnFailure, and this event waits for its predecessor"
-	o.RetryCount = d.currentRecord().RetryCount
-	o.Postponed = true
-	d.passedOver = true
-	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: message.Ack})
-	return true
-}
-
-// admitInOrder reports whether the event may run because its predecessor is known to have succeeded. It also forgets
-// any earlier success of the event itself.
-func (d *delivery) admitInOrder() bool {
-	d.r.slots.mu.Lock()
-	defer d.r.slots.mu.Unlock()
-	d.r.order.successes.forget(d.event.ID) // the event runs again, so later events wait for its new result
-	status := ""
-	if d.record != nil && d.record.Generation == d.event.Generation && !d.carriesFunction {
-		status = d.record.Status
-	}
-	switch after := d.msg.Headers().Get(sibling.HeaderAfter); {
-	case status == meshtype.RecordFailed && !d.record.Marked: // the event was allowed to run for an earlier attempt
-		return true
-	case after == "":
-		// The message names no predecessor. Only a refill may run without one, because its outbox row is already
-		// settled and cannot take the event back.
-		return wire.IsRefillByRecord(&d.event, d.onReplaySubject(), status)
-	default:
-		return after == sibling.AfterNothing || d.r.order.successes.has(after)
-	}
-}
-
 // After crashLoopStarts starts without an outcome, an event's handler is assumed to kill its process. After
 // crashSuspectStarts such starts the event is only a suspect, because it may just have run at the same time as the
 // event that caused the crashes. A runner runs one suspect at a time.
@@ -309,7 +205,9 @@ const (
 
 // countsStart reports whether the run counts in the record's Starts. If a handler kills its process, these starts are the
 // only evidence.
-func (d *delivery) countsStart() bool { return d.meta.NumDelivered > 1 || d.functionIsDue() }
+func (d *delivery) countsStart() bool {
+	return d.meta.NumDelivered > 1 || d.line.returned || d.functionIsDue()
+}
 
 // beginsRefill reports whether the run is a refill's, whose generation the failure record lacks. The record must get it
 // before the handler starts. Otherwise the next refill would choose the same generation, and this run's success would
@@ -467,7 +365,9 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 		r.Key = [2]any{route, d.suffix()}
 	}
 	seat := d.r.gatherer.Join(ctx, r)
-	d.hurryIfFollowed(seat)
+	if d.isFollowed() { // the later event cannot join the batch, so waiting would only slow down the aggregate
+		seat.Hurry()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.seat = seat
@@ -479,28 +379,19 @@ func (d *delivery) runsAlone() bool {
 	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
 }
 
-// hurryIfFollowed stops the wait for a full batch if a later event of the same ordered aggregate is queued behind this
-// delivery. The later event cannot join the batch, so waiting would only slow down the aggregate.
-func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
-	if d.ordered == nil {
-		return
-	}
-	d.r.slots.mu.Lock()
-	followed := len(d.lane.queue) > 0
-	d.r.slots.mu.Unlock()
-	if followed {
-		seat.Hurry()
-	}
-}
-
-// putBack returns a message whose handler did not start. An ordered message stays ahead of its aggregate's later
-// events.
+// putBack returns a message whose handler did not start.
 func (d *delivery) putBack(ctx context.Context) {
 	d.finish(ctx, settlement{answer: nakAfter(0)})
 }
 
 // handBack naks a message whose handler has not started, so that the server can deliver it to another process.
 func (d *delivery) handBack() {
+	if d.isCarried {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		d.putBack(ctx)
+		return
+	}
 	if err := d.msg.Nak(); err != nil {
 		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 	}

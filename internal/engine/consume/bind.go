@@ -73,9 +73,7 @@ func (r *runner) bind(ctx context.Context) error {
 	syncing, cancel := context.WithTimeout(ctx, firstSyncTimeout)
 	defer cancel()
 	r.syncReadModels(syncing, false) // after a failure, events are postponed until a later sync
-	if r.order != nil {
-		r.order.restartIfRecreated(c.CachedInfo().Created) // first, since the former stream's messages then leave their queues unanswered
-	}
+	r.durableCreated.Store(new(c.CachedInfo().Created))
 	r.consumer = c
 	r.fewAcksPending.Store(c.CachedInfo().Config.MaxAckPending < natsconn.MaxAckPending)
 	r.streamCreated.Store(new(stream.CachedInfo().Created))
@@ -139,9 +137,6 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 			return nil, err
 		}
 	}
-	if checkpoint != nil && checkpoint.HoldOnFailure && r.sub.Ordered { // or the held events would pass their exhausted one
-		registry.SetHold(&want, true)
-	}
 	registry.CopyPause(checkpoint, &want, r.bus.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
@@ -163,20 +158,15 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 
 func (r *runner) durable() jetstream.ConsumerConfig {
 	cfg := registry.DurableConfig(r.bus.Names, r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
-	registry.SetHold(&cfg, r.sub.HoldOnFailure)
 	registry.SetFairBy(&cfg, r.sub.FairBy)
 	return cfg
 }
 
-// verifyDurable returns an error if the durable does not fit the subscription. If the durable's AckWait, Ordered or
-// HoldOnFailure has changed, it also marks the runner as outdated, so that a new runner takes over with those settings.
+// verifyDurable returns an error if the durable does not fit the subscription. If the durable's AckWait or Ordered
+// has changed, it also marks the runner as outdated, so that a new runner takes over with those settings.
 func (r *runner) verifyDurable(want, got jetstream.ConsumerConfig) error {
 	if !r.matchesDurable(got) {
 		return r.outdate()
-	}
-	if r.sub.HoldOnFailure && !registry.Holds(got) {
-		return fmt.Errorf("mesh: durable %s was made without HoldOnFailure: deploy the service without it, then run `jetmesh subs set %s --ordered --hold-on-failure`",
-			got.Durable, r.sub.Name)
 	}
 	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
 		return fmt.Errorf("mesh: durable %s was made for an unordered subscriber: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)

@@ -45,14 +45,8 @@ func (b *budgetShare) charge(d *delivery, sign int) bool {
 	if !b.joined {
 		return false
 	}
-	var size int
-	if d.ordered != nil {
-		size = d.ordered.size
-	} else {
-		size = messageMemory(d.pulled.msg)
-	}
-	b.charged += sign * size
-	b.shared.Add(sign * size)
+	b.charged += sign * d.memory
+	b.shared.Add(sign * d.memory)
 	return true
 }
 
@@ -64,11 +58,6 @@ func (b *budgetShare) held() int {
 
 // allows reports whether the runner may hold more bytes.
 func (b *budgetShare) allows() bool { return b.shared == nil || b.shared.Allows(b.held()) }
-
-// overBudgetLocked reports whether the waiting messages would exceed the budget if they grew by more bytes.
-func (o *order) overBudgetLocked(more int) bool {
-	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.budget.held() > o.r.sub.Budget.RequestLimit()
-}
 
 // withinBudget fits a pull request to the budget. maxBytes is 0 for no limit.
 func (p *puller) withinBudget(batch, maxBytes int) (int, int) {

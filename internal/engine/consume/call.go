@@ -36,11 +36,6 @@ func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.Handler(&d.event)
 	if !ok {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
-		// Offer the lease to a process that has the handler, but only on a retry. Otherwise two processes would pass
-		// the lease back and forth.
-		if d.ordered != nil && d.ordered.tries > 0 {
-			d.r.order.lease.handover.offer(&d.event)
-		}
 		return
 	}
 	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == sibling.CodeCommittedEarly {
@@ -57,11 +52,6 @@ func (d *delivery) call(handlers context.Context) {
 	d.cancel = cancel
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
-	if d.ordered != nil && !d.r.order.mayCall(d) {
-		// The run counts as cancelled, not as an attempt.
-		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one")
-		return
-	}
 	if d.permit != nil {
 		d.r.limiter.Use(d.permit)
 	}
@@ -132,7 +122,7 @@ func (d *delivery) lastAttempt() int {
 
 // mayHaveRun reports whether a handler may have been called for the event before.
 func (d *delivery) mayHaveRun() bool {
-	sentAgain := d.event.Republished || d.onReplaySubject()
+	sentAgain := d.event.Republished || d.line.returned || d.onReplaySubject()
 	return d.meta.NumDelivered > 1 || d.attempt > 1 || sentAgain || d.half != nil
 }
 

@@ -36,12 +36,11 @@ var (
 	runningDesc = newMetricDesc("jetmesh_handlers_running",
 		"Running handlers, including those that were abandoned at their timeout and have not returned.", "subscription")
 	slotsDesc   = newMetricDesc("jetmesh_handler_slots", "Handlers that may run at once in this process: the subscription's Concurrency.", "subscription")
-	activeDesc  = newMetricDesc("jetmesh_ordered_lease_held", "1 if this process is the active one of an ordered subscription, 0 if it stands by.", "subscription")
 	lagDesc     = newMetricDesc("jetmesh_subscription_pending_messages", "Events not yet delivered to any process of the subscription: in the stream, or waiting for their tenant's turn.", "subscription")
 	ackDesc     = newMetricDesc("jetmesh_subscription_ack_pending_messages", "Delivered but unacked messages: being handled, or waiting for a retry.", "subscription")
 	depthDesc   = newMetricDesc("jetmesh_dead_letter_depth", "Dead letters of the subscription that are stored.", "subscription")
 	deadAgeDesc = newMetricDesc("jetmesh_dead_letter_oldest_age_seconds", "Age of the subscription's oldest dead letter, in seconds; 0 if there is none.", "subscription")
-	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, activeDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
+	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
 )
 
 // NewCollector exports the metrics of a process's pools, see mesh.CollectorOf.
@@ -92,12 +91,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		one.mu.Unlock()
 	}
 	for _, r := range runners {
-		running, active := r.activity()
-		gauge(runningDesc, float64(running), r.sub.Name)
+		gauge(runningDesc, float64(r.runningHandlers()), r.sub.Name)
 		gauge(slotsDesc, float64(r.sub.calls()), r.sub.Name)
-		if r.order != nil {
-			gauge(activeDesc, measure.OneIf(active), r.sub.Name)
-		}
 	}
 	s, dead := c.sampleServer(pool, runners)
 	gauge(upDesc, measure.OneIf(s.err == nil))
@@ -125,15 +120,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// activity counts the running handlers, and reports whether this process holds the ordered subscription's lease.
-func (r *runner) activity() (running int, active bool) {
+func (r *runner) runningHandlers() int {
+	if r.gatherer != nil {
+		return r.gatherer.Running()
+	}
 	r.slots.mu.Lock()
 	defer r.slots.mu.Unlock()
-	running = r.slots.busy + r.slots.abandoned
-	if r.gatherer != nil {
-		running = r.gatherer.Running()
-	}
-	return running, r.order != nil && r.order.tenure != nil && r.order.tenure.Err() == nil
+	return r.slots.busy + r.slots.abandoned
 }
 
 // sampleServer returns the state of durables and dead letters. It queries the server only if its cached sample is

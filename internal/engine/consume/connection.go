@@ -88,9 +88,7 @@ func (w *connectionWait) check() {
 	if w.seat != nil {
 		state, connecting = w.seat.State()
 	}
-	if state == gather.Gathering {
-		w.d.hurryIfFollowed(w.seat)
-	} else {
+	if state != gather.Gathering {
 		if !w.slow && w.d.permit != nil {
 			w.d.r.limiter.SuspendRate(w.d.permit)
 		}

@@ -72,7 +72,7 @@ func (s *Subscription) waitsAsSlow() bool {
 // waits, or only for a moment. Events also wait for the pool if it has set the number of their slots, and all are busy.
 // But the pool is not at fault if the subscription holds all of it with calls that hang or fail.
 func (r *runner) connectionHolders(load *roster.Load) roster.ConnectionHolders {
-	waited, busy := r.starvation.hasWaitedLately(), !load.Ordered && load.IsHigh()
+	waited, busy := r.starvation.hasWaitedLately(), load.IsHigh()
 	wasteful := r.load.wastesSlots(load.Slots)
 	isOther := func(h roster.ConnectionHolder) bool { return h.Subscription != r.sub.Name }
 	shares.Lock()
@@ -167,19 +167,11 @@ func (pool *Pool) starved() (list []roster.Starved) {
 
 // starved returns nil if the handlers get their connections.
 func (r *runner) starved() *roster.Starved {
-	var cutOff *roster.Starved // also tells of handlers that hang in a silent connection, and wait for none
-	if r.order != nil {
-		cutOff = r.order.cutOff.Load()
-	}
 	s := &r.starvation
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.seen) > starvationEndsAfter || s.seen.Sub(s.since) < reportStarvationAfter {
-		return cutOff
+		return nil
 	}
-	starved := &roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC(), Outage: r.outage()}
-	if starved.Outage == "" && cutOff != nil {
-		starved.Outage = cutOff.Outage
-	}
-	return starved
+	return &roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC(), Outage: r.outage()}
 }

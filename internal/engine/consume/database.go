@@ -26,7 +26,7 @@ const (
 // A databaseBinding keeps a subscription from running on a database that it is not bound to; see package binding. It is nil
 // for a subscription that needs no binding.
 //
-// A process that must wait has no runner, and so holds neither messages nor a lease. If the database does not answer, the
+// A process that must wait has no runner, and so holds no messages. If the database does not answer, the
 // runner starts and reports the outage, but hands its events back until the process is admitted.
 type databaseBinding struct {
 	pool     *Pool

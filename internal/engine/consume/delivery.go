@@ -24,8 +24,8 @@ type delivery struct {
 	r             *runner
 	msg           message
 	meta          metadata
-	pulled        pulledMsg // backs msg in an unordered subscription, to save an allocation
-	activeIndex   int       // 1 + the index in heartbeats.active; 0 if it is not listed
+	memory        int // bytes that the message occupies
+	activeIndex   int // 1 + the index in heartbeats.active; 0 if it is not listed
 	event         event.Event
 	record        *meshtype.Record // nil if the event has never failed at this subscription
 	revision      uint64           // the record's KV revision
@@ -37,11 +37,17 @@ type delivery struct {
 	incarnation   uint64          // changes when the durable is recreated; see [recall.Member.Incarnation]
 	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
 	failure       *invoke.Failure // the handler's result; nil for success
-	ordered       *orderedMsg     // the buffered message behind msg; ordered subscriptions only
-	lane          *aggregateQueue // the queue of the event's aggregate; ordered subscriptions only
 	permit        *limiter.Permit // set while the delivery holds a share of the subscription's Limit
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
+
+	line      lineMarks
+	isRepeat  bool // an earlier delivery of a head may have run its handler
+	run       *run // nil unless the message has several events
+	isCarried bool // the event is not the first of its run
+
+	kept        atomic.Pointer[settlement] // see [delivery.keepWhileHanging]
+	hasReturned atomic.Bool                // the abandoned handler has ended
 
 	connection connection                     // set while a transactional handler holds a database connection
 	awaitsNote atomic.Bool                    // a transactional handler's run is inserting its inbox note
@@ -51,7 +57,6 @@ type delivery struct {
 	runSuffix  string                         // see [delivery.suffix]; set before the deadline, after which the record may change
 	ownSuffix  atomic.Pointer[string]         // see [sibling.Recall.SetApart]
 	half       *gather.Half                   // set once the event's batch was split
-	passedOver bool                           // no handler ran, so the aggregate's next event need not wait for the ack
 	spared     bool                           // the run began within RetryFor, so its failure does not exhaust the event
 	lastCall   *sibling.LastCall              // set if the run is of OnExhausted
 	share      slotShare
@@ -70,9 +75,9 @@ type delivery struct {
 	cancelled roster.CancelResult     // "" unless an operator has cancelled the run; mu guards it
 }
 
-// run handles the message, settles it, and returns the worker's next task. handlers is the context that the runner
-// cancels to stop its handlers.
-func (d *delivery) run(handlers context.Context, w worker) (next task) {
+// handle runs the message's handler, settles it, and returns the worker's next task. handlers is the context that the
+// runner cancels to stop its handlers.
+func (d *delivery) handle(handlers context.Context, w worker) (next task) {
 	called := d.prepare(handlers)
 	var freeWorker worker
 	defer func() { next = d.end(handlers, called, freeWorker) }() // deferred, because a handler may call runtime.Goexit

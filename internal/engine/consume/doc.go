@@ -29,11 +29,9 @@
 //
 // # Order
 //
-// In an ordered subscription, only the process that holds the lease pulls messages. It keeps the unacked messages of
-// each aggregate in a queue, and runs only the first message of each queue. The next lease holder asks the server to
-// redeliver the unacked messages at once, and starts no handler until all of them have arrived. The comments on the
-// types order and arrivals explain why this preserves the order. A holder that is cut off from its handlers' database
-// loses the lease to a standby that is not.
+// The relay keeps the order, by sending one message of an aggregate at a time. So every process of an ordered subscription
+// pulls. It returns a message to its row if another delivery may have run it, and handles the events of a run one after
+// another. Package outbox/internal/line has the protocol.
 //
 // # Files
 //
@@ -45,7 +43,7 @@
 //	exhaustion                           OnExhausted, with its protocol
 //	outcomes heartbeat                   the writer of outcomes, acks and naks; keeping messages alive
 //	recall                               lost deliveries and acks, see package recall
-//	order*                               ordered subscriptions
+//	line line_run                        ordered subscriptions
 //	pausegate connection*                the waits before a handler starts; see also package limiter
 //	batch                                handlers that take several events, see package gather
 //	fair*                                FairBy: a shorter prefetch, and the tenants' shares of the slots

@@ -146,9 +146,6 @@ func (d *delivery) missFunction(context.Context, Call) error {
 	return fmt.Errorf("process %s has no OnExhausted for this event", d.r.bus.Instance)
 }
 
-// staysExhausted reports whether a run that has succeeded was the function's, and has not handled the event.
-func (d *delivery) staysExhausted() bool { return d.lastCall != nil && !d.lastCall.Handled }
-
 // makeFunctionDue plans the function's run, if the handler's failure f has exhausted rec.
 func (d *delivery) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
 	rec.OnExhausted = sibling.Exhaustion{Replay: rec.OnExhausted.Replay}
@@ -190,9 +187,6 @@ func (d *delivery) countsAsRun(f *invoke.Failure, took time.Duration) bool {
 
 // settleFunction is [delivery.settle] for a run of the function.
 func (d *delivery) settleFunction(handlers context.Context, f *invoke.Failure, took time.Duration) {
-	if d.ordered != nil {
-		d.ordered.postponed.Store(false)
-	}
 	for stored := false; !stored; {
 		rec := d.recordAfterFunction(f, took)
 		switch d.storeRecord(handlers, rec) {
@@ -212,7 +206,7 @@ func (d *delivery) settleFunction(handlers context.Context, f *invoke.Failure, t
 	switch rec := d.record; {
 	case rec.Status == meshtype.RecordDispatched:
 		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: message.Ack})
+		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: (*message).Ack})
 	case rec.Exhausted:
 		d.count(attemptDead)
 		d.deadLetter(handlers)

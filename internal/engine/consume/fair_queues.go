@@ -15,18 +15,15 @@ type tenantQueues struct {
 	byName map[string]*tenant
 	turn   []*tenant // those with waiting deliveries, the next one first
 
-	first   int // waiting deliveries that are no retries
+	all     int // waiting deliveries
 	surplus int // of those, the ones of tenants with [tenant.surplus]
 }
 
 // A tenant is one value of the header FairBy, in one runner.
 type tenant struct {
-	name  string
-	first []*delivery
-	// retries are those of an ordered subscription, which the relay cannot give turns. They alternate with first.
-	retries     []*delivery
-	retryIsNext bool
-	surplus     bool // the process pulls past this queue, until it is empty
+	name    string
+	waiting []*delivery
+	surplus bool // the process pulls past this queue, until it is empty
 
 	slots, abandoned int
 	hasSlowCall      bool // when the runner last looked
@@ -52,7 +49,6 @@ func (s *Subscription) tenantOf(header nats.Header) string {
 	return ""
 }
 
-func (t *tenant) waiting() int { return len(t.first) + len(t.retries) }
 func (t *tenant) running() int { return t.slots + t.abandoned }
 
 func (q *tenantQueues) isEmpty() bool { return len(q.turn) == 0 }
@@ -69,75 +65,51 @@ func (q *tenantQueues) tenant(name string) *tenant {
 	return t
 }
 
-// change lets fn add to a tenant's queues, or set its surplus, and keeps the totals.
+// change lets fn add to a tenant's queue, or set its surplus, and keeps the totals.
 func (q *tenantQueues) change(t *tenant, fn func()) {
-	inTurn := t.waiting() > 0
+	inTurn := len(t.waiting) > 0
 	q.count(t, -1)
 	fn()
-	t.surplus = t.surplus && len(t.first) > 0
+	t.surplus = t.surplus && len(t.waiting) > 0
 	q.count(t, 1)
-	if !inTurn && t.waiting() > 0 {
+	if !inTurn && len(t.waiting) > 0 {
 		q.turn = append(q.turn, t)
 	}
 }
 
 func (q *tenantQueues) count(t *tenant, sign int) {
-	q.first += sign * len(t.first)
+	q.all += sign * len(t.waiting)
 	if t.surplus {
-		q.surplus += sign * len(t.first)
+		q.surplus += sign * len(t.waiting)
 	}
 }
 
-// changeAll lets fn remove deliveries from each tenant's queues.
+// changeAll lets fn remove deliveries from each tenant's queue.
 func (q *tenantQueues) changeAll(fn func(*tenant)) {
 	for _, t := range q.turn {
 		q.change(t, func() { fn(t) })
 	}
-	q.turn = slices.DeleteFunc(q.turn, func(t *tenant) bool { return t.waiting() == 0 })
+	q.turn = slices.DeleteFunc(q.turn, func(t *tenant) bool { return len(t.waiting) == 0 })
 }
 
 // take removes a delivery of the tenant at index i of the turn, which then goes to the end of the turn.
-func (q *tenantQueues) take(i int, retry bool) (d *delivery) {
+func (q *tenantQueues) take(i int) (d *delivery) {
 	t := q.turn[i]
 	copy(q.turn[1:], q.turn[:i]) // the few tenants before it keep their places
 	popFront(&q.turn)
-	q.change(t, func() {
-		if retry {
-			d = popFront(&t.retries)
-		} else {
-			d = popFront(&t.first)
-		}
-	})
-	t.retryIsNext = !retry
-	if t.waiting() > 0 {
+	q.change(t, func() { d = popFront(&t.waiting) })
+	if len(t.waiting) > 0 {
 		q.turn = append(q.turn, t)
 	}
 	return d
 }
 
-// hurry moves the matching deliveries to the front of their tenants' queues. They then no longer count as retries.
-func (q *tenantQueues) hurry(matches func(*delivery) bool) {
-	q.changeAll(func(t *tenant) {
-		var urgent []*delivery
-		isUrgent := func(d *delivery) bool {
-			if !matches(d) {
-				return false
-			}
-			urgent = append(urgent, d)
-			return true
-		}
-		t.retries = slices.DeleteFunc(t.retries, isUrgent)
-		t.first = slices.DeleteFunc(t.first, isUrgent)
-		t.first = slices.Insert(t.first, 0, urgent...)
-	})
-}
-
-// insertInStreamOrder queues an unordered message. A message that was handed back gets its place again, or newer ones
+// insertInStreamOrder queues a message. A message that was handed back gets its place again, or newer ones
 // could overtake it for ever.
 func (t *tenant) insertInStreamOrder(d *delivery) {
-	i, sequence := len(t.first), d.pulled.sequence()
-	for i > 0 && t.first[i-1].pulled.sequence() > sequence {
+	i, sequence := len(t.waiting), d.meta.Sequence.Stream
+	for i > 0 && t.waiting[i-1].meta.Sequence.Stream > sequence {
 		i--
 	}
-	t.first = slices.Insert(t.first, i, d)
+	t.waiting = slices.Insert(t.waiting, i, d)
 }

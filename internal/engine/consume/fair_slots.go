@@ -11,7 +11,6 @@ import (
 //  1. A free slot goes to the tenant with the fewest running calls, in turn.
 //  2. An eighth of the capacity is kept for tenants that run nothing.
 //  3. Failing tenants share half of the capacity.
-//  4. The retries of an ordered subscription get at most half of the capacity too.
 //
 // Rules 2 and 3 apply only while [slots.sharesLocked]. No rule interrupts a call.
 
@@ -28,17 +27,16 @@ type slotShares struct {
 	capacity, reserve int
 
 	failing int // slots of failing tenants
-	retries int // slots of ordered retries
-	// unstarted counts the slots of retries and surplus messages that wait for their record, a permit, a connection or
+	// unstarted counts the slots of surplus messages that wait for their record, a permit, a connection or
 	// a batch. They have a bound of their own, since the next message that is pulled must wait behind them.
 	unstarted int
 }
 
 // A slotShare says how a delivery counts in [slotShares] and for its tenant. The slots' mutex guards the flags.
 type slotShare struct {
-	tenant                       *tenant
-	handlers                     context.Context
-	inSlot, isRetry, isUnstarted bool
+	tenant              *tenant
+	handlers            context.Context
+	inSlot, isUnstarted bool
 }
 
 func newSlotShares(sub *Subscription) slotShares {
@@ -76,25 +74,22 @@ func (h *slotShares) half() int { return max(h.capacity/2, 1) }
 func (t *tenant) isFailing() bool { return t.slowFailures >= failingAfter }
 func (t *tenant) isSlow() bool    { return t.hasSlowCall || t.isFailing() }
 
-// sharesLocked reports whether a slot may stay idle while a first attempt waits. Batches mix tenants.
+// sharesLocked reports whether a slot may stay idle while a delivery waits. Batches mix tenants.
 func (s *slots) sharesLocked() bool { return s.r.sub.FairBy != "" && s.r.sub.Batches == nil }
 
 // queueLocked lets a delivery wait for a slot.
-func (s *slots) queueLocked(d *delivery, name string, retry bool) {
+func (s *slots) queueLocked(d *delivery, name string) {
 	t := s.waiting.tenant(name)
 	d.share.tenant = t
 	s.waiting.change(t, func() {
-		switch {
-		case retry:
-			t.retries = append(t.retries, d)
-		case t.surplus && s.r.order == nil:
+		if t.surplus {
 			t.insertInStreamOrder(d)
-		default:
-			t.first = append(t.first, d)
+		} else {
+			t.waiting = append(t.waiting, d)
 		}
 	})
 	s.checkSurplusLocked(t)
-	if s.r.order == nil && s.waiting.surplus == s.surplus.size+1 && !s.needsMoreRoomLocked() {
+	if s.waiting.surplus == s.surplus.size+1 && !s.needsMoreRoomLocked() {
 		trySend(s.surplus.blocked, struct{}{}) // the next review would be up to a second later
 	}
 }
@@ -104,7 +99,7 @@ func (s *slots) nextTenantLocked() int {
 	next := -1
 	for i, t := range s.waiting.turn {
 		hasFewer := next < 0 || t.running() < s.waiting.turn[next].running()
-		if !hasFewer || !s.admitsLocked(t) || !s.mayStartFirstLocked(t) && !s.mayStartRetryLocked(t) {
+		if !hasFewer || !s.admitsLocked(t) || t.surplus && s.shares.unstarted >= s.fairAheadLocked() {
 			continue
 		}
 		next = i
@@ -129,21 +124,10 @@ func (s *slots) admitsLocked(t *tenant) bool {
 	return s.busy < limit && !isPastShare
 }
 
-func (s *slots) mayStartFirstLocked(t *tenant) bool {
-	return len(t.first) > 0 && (!t.surplus || s.shares.unstarted < s.fairAheadLocked())
-}
-
-func (s *slots) mayStartRetryLocked(t *tenant) bool {
-	return len(t.retries) > 0 && s.shares.retries < s.shares.half() && s.shares.unstarted < s.fairAheadLocked()
-}
-
 // takeNextLocked takes the next delivery of the tenant that [slots.nextTenantLocked] has chosen.
 func (s *slots) takeNextLocked(i int) *delivery {
-	t := s.waiting.turn[i]
-	retry := s.mayStartRetryLocked(t) && (t.retryIsNext || !s.mayStartFirstLocked(t))
-	unstarted := retry || t.surplus
-	d := s.waiting.take(i, retry)
-	d.share.isRetry = retry
+	unstarted := s.waiting.turn[i].surplus
+	d := s.waiting.take(i)
 	d.share.isUnstarted = unstarted
 	return d
 }
@@ -169,9 +153,6 @@ func (s *slots) countShareLocked(d *delivery, sign int) {
 	t.slots += sign
 	if t.isFailing() {
 		s.shares.failing += sign
-	}
-	if d.share.isRetry {
-		s.shares.retries += sign
 	}
 	if d.share.isUnstarted {
 		s.shares.unstarted += sign
@@ -220,7 +201,7 @@ func (s *slots) reviewTenants(handlers context.Context, deliveries []*delivery, 
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.waiting.byName, func(_ string, t *tenant) bool {
 		t.hasSlowCall = t.abandoned > 0
-		return t.waiting()+t.running() == 0 && !t.slowness.lasts() && (t.slowFailures == 0 || now.Sub(t.failedAt) > tenantMemory)
+		return len(t.waiting)+t.running() == 0 && !t.slowness.lasts() && (t.slowFailures == 0 || now.Sub(t.failedAt) > tenantMemory)
 	})
 	for _, d := range deliveries {
 		if limit := d.deadline.Load(); d.share.inSlot && limit != 0 && now.Sub(d.runBegan(limit)) >= slowCall {
@@ -231,9 +212,7 @@ func (s *slots) reviewTenants(handlers context.Context, deliveries []*delivery, 
 		s.checkSurplusLocked(t)
 		s.endSurplusLocked(t)
 	}
-	if s.r.order == nil {
-		s.resizeSurplusLocked(s.needsMoreRoomLocked())
-	}
+	s.resizeSurplusLocked(s.needsMoreRoomLocked())
 	s.startLocked(handlers)
 	if s.hasRoomLocked() {
 		s.signalFreed()

@@ -9,41 +9,32 @@ import (
 )
 
 // A slow tenant's messages cannot start soon, and would fill the short prefetch of a fair process. So the process pulls
-// past this surplus. The relay stops sending more of an unordered tenant's events. An ordered subscription gets them all,
-// since the relay cannot tell which merely wait behind their aggregate, and it drops their content from memory.
+// past this surplus. The relay stops sending more of that tenant's events.
 
-// maxSurplus bounds an unordered subscription's surplus, as prefetchBytes does. It has room for what the relay sends to
+// maxSurplus bounds the surplus, as prefetchBytes does. It has room for what the relay sends to
 // about thirty tenants. Beyond it all tenants wait.
 func (s *Subscription) maxSurplus() int { return max(64*s.Concurrency, 1000) }
 
 // checkSurplusLocked makes a slow tenant's queue surplus.
 func (s *slots) checkSurplusLocked(t *tenant) {
-	if t.surplus || !t.isSlow() || s.r.sub.Batches != nil {
-		return
-	}
-	// A tenant that seems alone may hide others: behind its ordered retries, or behind the surplus of a former process.
-	mayHideOthers := s.r.order != nil && (t.isFailing() || len(t.retries) > 0 || len(t.first) > s.windowLocked())
-	if s.sharesLocked() || mayHideOthers {
+	if !t.surplus && t.isSlow() && s.sharesLocked() {
 		s.waiting.change(t, func() { t.surplus = true })
 	}
 }
 
 // endSurplusLocked lets the queue of a tenant that has recovered count again, if it drains within about a second.
 func (s *slots) endSurplusLocked(t *tenant) {
-	if t.surplus && !t.isSlow() && len(t.first) <= int(time.Second/prefetchTime)*int(s.prefetch.recent) {
+	if t.surplus && !t.isSlow() && len(t.waiting) <= int(time.Second/prefetchTime)*int(s.prefetch.recent) {
 		s.waiting.change(t, func() { t.surplus = false })
 	}
 }
 
 // prefetchedLocked counts the waiting deliveries that take up room in the prefetch.
 func (s *slots) prefetchedLocked() int {
-	if s.r.order != nil {
-		return s.waiting.first - s.waiting.surplus
-	}
-	return s.waiting.first - min(s.waiting.surplus, s.surplus.size)
+	return s.waiting.all - min(s.waiting.surplus, s.surplus.size)
 }
 
-// surplusRoom says how much of an unordered surplus the process pulls past. The slots' mutex guards it.
+// surplusRoom says how much of the surplus the process pulls past. The slots' mutex guards it.
 //
 // The relay bounds a tenant's messages in all processes together. A process whose calls hang must not collect them all
 // while another process could handle them. So beside other processes, the room is only Concurrency, unless a larger one
@@ -61,12 +52,11 @@ type surplusRoom struct {
 const helpMemory = 10 * time.Second
 
 // noteDelivery finds other processes by the gaps in the durable's delivery numbers.
-func (room *surplusRoom) noteDelivery(msg *pulledMsg) {
-	meta, _ := msg.Metadata() // prepare reports the error
-	if room.lastDelivery != 0 && meta.Sequence.Consumer != room.lastDelivery+1 {
+func (room *surplusRoom) noteDelivery(number uint64) {
+	if room.lastDelivery != 0 && number != room.lastDelivery+1 {
 		room.peerAt = time.Now()
 	}
-	room.lastDelivery = meta.Sequence.Consumer
+	room.lastDelivery = number
 }
 
 // needsMoreRoomLocked reports whether the process may pull past more without asking NATS.
@@ -84,8 +74,8 @@ func (s *slots) resizeSurplusLocked(mayGrow bool) {
 		if !t.surplus {
 			continue
 		}
-		for _, d := range t.first {
-			bytes += messageMemory(d.pulled.msg)
+		for _, d := range t.waiting {
+			bytes += d.memory
 		}
 	}
 	if bytes > 0 {
@@ -161,19 +151,4 @@ func (s *slots) hasSurplus() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.waiting.surplus > 0
-}
-
-// surplusSince returns when the oldest event of an ordered surplus was stored.
-func (s *slots) surplusSince() (oldest time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.waiting.turn {
-		if !t.surplus || len(t.first[0].lane.queue) == 0 {
-			continue
-		}
-		if stored := t.first[0].lane.queue[0].arrival.Load().meta.Timestamp; oldest.IsZero() || stored.Before(oldest) {
-			oldest = stored
-		}
-	}
-	return oldest.UTC()
 }

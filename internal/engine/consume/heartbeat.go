@@ -85,10 +85,6 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 			return
 		case <-beat.C:
 			r.heartbeats.beat()
-			if r.order != nil {
-				r.order.beat()
-				continue
-			}
 			for _, d := range r.heartbeats.list() {
 				if err := d.msg.InProgress(); err != nil {
 					r.log.Debug().Err(err).Msg("cannot send a heartbeat")
@@ -103,6 +99,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 					d.abandon(handlers)
 				}
 				d.reportWorking(now)
+				d.releaseKept()
 			}
 			// Hand back messages that have waited for AckWait: another process may have a free slot.
 			r.slots.handBack(0, r.sub.AckWait)

@@ -2,7 +2,6 @@ package consume
 
 import (
 	"math"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -123,16 +122,9 @@ func (pool *Pool) describeWork(subs []roster.SubscriptionInfo) []roster.Subscrip
 	subs = slices.Clone(subs)
 	for i, r := range pool.listRunners() {
 		subs[i].Handled = r.load.allHandled()
-		if r.order != nil {
-			subs[i].Postponed = r.order.postponed()
-			if r.sub.FairBy != "" { // NATS cannot tell the surplus from the retries
-				subs[i].SurplusSince = r.slots.surplusSince()
-			}
-		}
 		if r.sub.Budget == nil { // webhook endpoints have figures of their own
 			subs[i].MissingHandlers = pool.missing.list(r.sub.Name, pool.bus.Now())
 			subs[i].Load = r.load.read(r.usableSlots())
-			subs[i].Load.Ordered = r.order != nil
 			subs[i].ConnectionHolders = r.connectionHolders(subs[i].Load)
 		}
 	}
@@ -149,7 +141,7 @@ func isWorkWorthReporting(stored, now []roster.SubscriptionInfo) bool {
 		}
 		// The first success after a pause may end an outage, or prevent its alert.
 		worksAgain := is.Load != nil && was.Load != nil && is.Load.WorkedAt.Sub(was.Load.WorkedAt) > roster.HeartbeatInterval
-		if waits || worksAgain || is.Load.IsHigh() || was.Load.IsHigh() || !reflect.DeepEqual(was.Postponed, is.Postponed) {
+		if waits || worksAgain || is.Load.IsHigh() || was.Load.IsHigh() {
 			return true
 		}
 	}

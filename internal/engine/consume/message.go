@@ -9,24 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A message is the subset of [jetstream.Msg] that a delivery uses. It is a [pulledMsg] or, in an ordered subscription,
-// an [orderedMsg].
-type message interface {
-	Metadata() (metadata, error)
-	Subject() string
-	Headers() nats.Header
-	Data() []byte
-	Ack() error
-	Nak() error
-	NakWithDelay(time.Duration) error
-	InProgress() error
-	TermWithReason(string) error
-}
-
-// A pulledMsg is a message as a [puller] received it.
-type pulledMsg struct {
+// A message is what a [puller] has received, or one event of it; see [run].
+type message struct {
 	nc  *nats.Conn
-	msg *nats.Msg
+	raw *nats.Msg
 
 	mu       sync.Mutex
 	answered bool
@@ -54,19 +40,24 @@ func metadataOf(msg *nats.Msg) (metadata, error) {
 	return metadata{jetstream.SequencePair(m.Sequence), m.NumDelivered, m.Timestamp}, nil
 }
 
-func (p *pulledMsg) Metadata() (metadata, error) { return metadataOf(p.msg) }
+// wasNakked reports whether the message has got a nak.
+func (p *message) wasNakked() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.answered && !p.acked
+}
 
-func (p *pulledMsg) Subject() string      { return p.msg.Subject }
-func (p *pulledMsg) Headers() nats.Header { return p.msg.Header }
-func (p *pulledMsg) Data() []byte         { return p.msg.Data }
+func (p *message) Subject() string      { return p.raw.Subject }
+func (p *message) Headers() nats.Header { return p.raw.Header }
+func (p *message) Data() []byte         { return p.raw.Data }
 
 var ackBody, nakBody, progressBody = []byte("+ACK"), []byte("-NAK"), []byte("+WPI")
 
-func (p *pulledMsg) Ack() error        { return p.send(ackBody, true) }
-func (p *pulledMsg) Nak() error        { return p.send(nakBody, true) }
-func (p *pulledMsg) InProgress() error { return p.send(progressBody, false) }
+func (p *message) Ack() error        { return p.send(ackBody, true) }
+func (p *message) Nak() error        { return p.send(nakBody, true) }
+func (p *message) InProgress() error { return p.send(progressBody, false) }
 
-func (p *pulledMsg) NakWithDelay(delay time.Duration) error {
+func (p *message) NakWithDelay(delay time.Duration) error {
 	if delay <= 0 {
 		return p.Nak()
 	}
@@ -77,17 +68,17 @@ func delayedNak(delay time.Duration) []byte {
 	return fmt.Appendf(nil, `-NAK {"delay":%d}`, delay.Nanoseconds())
 }
 
-func (p *pulledMsg) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
+func (p *message) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
 
 // send publishes an ack, nak, termination or heartbeat. All but the heartbeat are final. After a final answer it sends
 // nothing more, because a heartbeat after a nak would replace the nak's delay with AckWait.
-func (p *pulledMsg) send(body []byte, final bool) error {
+func (p *message) send(body []byte, final bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.answered {
 		return jetstream.ErrMsgAlreadyAckd
 	}
-	err := p.nc.Publish(p.msg.Reply, body)
+	err := p.nc.Publish(p.raw.Reply, body)
 	p.answered = final && err == nil
 	if p.answered {
 		p.acked = body[0] == '+'

@@ -56,7 +56,7 @@ func newMeters() meters {
 		outcomes: counter("jetmesh_handler_outcomes_total",
 			"Attempts by result: succeeded, failed (will be retried), dead (exhausted), uncounted (cancelled at shutdown, or another delivery finished first).",
 			"subscription", "event_type", "outcome"),
-		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
+		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling.", "subscription"),
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
 		overtime:     counter("jetmesh_overtime_failures_total", "Failures that would have exhausted their event without the subscription's RetryFor, and failures of OnExhausted.", "subscription"),

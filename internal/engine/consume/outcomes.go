@@ -38,8 +38,9 @@ type settlement struct {
 	source   string // the outbox that receives the outcome; "" to store none
 	inbox    string // where transactional handlers record successes; see [sibling.InboxHeader]; "" for none
 	outcome  wire.Outcome
-	delivery *delivery           // nil if there is no message to ack
-	answer   func(message) error // acks, naks or terminates the message
+	earlier  []wire.Outcome       // of the same run
+	delivery *delivery            // nil if there is no message to ack
+	answer   func(*message) error // acks, naks or terminates the message
 	patience patience
 }
 
@@ -47,22 +48,23 @@ type settlement struct {
 type patience int
 
 const (
-	neverWaits     patience = iota // another event may depend on it
-	waitsUnderLoad                 // a caller may wait for it, and a process that is killed meanwhile repeats its work
+	isAwaited      patience = iota - 1 // the next event of its aggregate is sent only afterwards
+	waitsBriefly                       // for outcomeWait
+	waitsUnderLoad                     // a caller may wait for it, and a process that is killed meanwhile repeats its work
 	alwaysWaits
 )
 
 // A pendingAnswer is the ack, nak or termination of a delivery's message.
 type pendingAnswer struct {
 	d      *delivery
-	answer func(message) error
+	answer func(*message) error
 }
 
 // send acks, naks or terminates the message, and forgets the delivery.
 func (a pendingAnswer) send() error {
 	// In a recreated stream, the ack or nak would apply to another message with the same sequence.
 	if a.d.streamCreated.Equal(a.d.r.streamCreatedAt()) {
-		if err := a.answer(a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
+		if err := a.answer(&a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 			return err
 		}
 	}
@@ -82,7 +84,7 @@ type batch struct {
 var batchPool = sync.Pool{New: func() any { return new(batch) }}
 
 func (b *batch) add(s settlement) {
-	b.outcomes = append(b.outcomes, s.outcome)
+	b.outcomes = append(append(b.outcomes, s.earlier...), s.outcome)
 	if s.delivery != nil {
 		b.answers = append(b.answers, pendingAnswer{s.delivery, s.answer})
 	}
@@ -131,7 +133,7 @@ func (w *outcomeWriter) run(ctx context.Context) {
 	for {
 		// Stay within the default max_payload too, because the relay may be connected through a leaf node with that
 		// limit.
-		gathered, open := w.collect(min(w.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes)
+		gathered, open := w.collect(min(w.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes - maxRunBytes)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {
@@ -196,7 +198,9 @@ func (w *outcomeWriter) collect(room int) (gathered map[batchKey]*batch, open bo
 	}
 	tick := time.NewTicker(wait)
 	defer tick.Stop()
+	awaited := false
 	add := func(s settlement) {
+		awaited = awaited || s.patience == isAwaited
 		if s.patience < needed && wait != outcomeWait {
 			wait = outcomeWait
 			before = n
@@ -210,13 +214,19 @@ func (w *outcomeWriter) collect(room int) (gathered map[batchKey]*batch, open bo
 		}
 		b.add(s)
 		size += s.outcome.MaxSize()
-		n++
+		if len(s.earlier) > 0 {
+			size += s.delivery.run.bytes
+		}
+		n += 1 + len(s.earlier)
 	}
 	add(first)
 	for n < maxOutcomeBatch && size < room {
 		if len(w.queue) > 0 { // cheaper than a select with a timer
 			add(<-w.queue)
 			continue
+		}
+		if awaited {
+			break
 		}
 		select {
 		case s, open := <-w.queue:

@@ -63,7 +63,7 @@ func TestPlainSuccessesGatherUnderSteadyLoad(t *testing.T) {
 		"rare":             {30 * time.Millisecond, func(int) patience { return waitsUnderLoad }, 400, 400},
 		"steady":           {2600 * time.Microsecond, func(int) patience { return waitsUnderLoad }, 36, 37}, // half of them before the load counts as steady
 		"failures in turn": {2600 * time.Microsecond, func(i int) patience { return min(patience(i%4), waitsUnderLoad) }, 95, 200},
-		"ordered":          {2600 * time.Microsecond, func(int) patience { return neverWaits }, 200, 200},
+		"ordered":          {2600 * time.Microsecond, func(int) patience { return waitsBriefly }, 200, 200},
 		"rare, of flows":   {30 * time.Millisecond, func(int) patience { return alwaysWaits }, 200, 200},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -36,17 +36,16 @@ type Pool struct {
 	dead     *deadletter.Store
 	cfg      Config
 
-	flood        logging.FailureLimiter
-	decided      *ledger.DecisionWatcher
-	outcomes     *outcomeWriter
-	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
-	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
-	recalls      *recall.Board
-	registrar    *subscriberRegistrar
-	meters       meters
-	handlers     handlerCache
-	missing      missingHandlers
-	notices      map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
+	flood     logging.FailureLimiter
+	decided   *ledger.DecisionWatcher
+	outcomes  *outcomeWriter
+	binding   *semaphore.Weighted // bounds concurrent binds to maxBinds
+	recalls   *recall.Board
+	registrar *subscriberRegistrar
+	meters    meters
+	handlers  handlerCache
+	missing   missingHandlers
+	notices   map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
 	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
 
@@ -69,12 +68,11 @@ type Config struct {
 func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.Registry, dead *deadletter.Store, cfg Config) *Pool {
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
-		decided:      ledger.NewDecisionWatcher(l),
-		binding:      semaphore.NewWeighted(maxBinds),
-		readingAhead: semaphore.NewWeighted(maxReadAhead),
-		registrar:    newSubscriberRegistrar(b),
-		recalls:      recall.NewBoard(b, reg),
-		meters:       newMeters(),
+		decided:   ledger.NewDecisionWatcher(l),
+		binding:   semaphore.NewWeighted(maxBinds),
+		registrar: newSubscriberRegistrar(b),
+		recalls:   recall.NewBoard(b, reg),
+		meters:    newMeters(),
 	}
 	pool.flood.Log = b.Log
 	pool.outcomes = newOutcomeWriter(b, pool.retryUntilDone)

@@ -66,12 +66,8 @@ func (p *prefetch) resize(sub *Subscription, now time.Time) {
 	p.recent = p.recent*(1-faded) + float64(p.handled)*faded/age
 
 	limit := nearPrefetchFactor * sub.Concurrency
-	memory := prefetchBytes
-	if sub.Ordered {
-		memory = longQueueBytes
-	}
 	if p.received > 0 {
-		limit = max(limit, min(int(trip/prefetchStep), memory/(p.bytes/p.received)))
+		limit = max(limit, min(int(trip/prefetchStep), prefetchBytes/(p.bytes/p.received)))
 	}
 	p.extra = min(max(int(p.recent)-sub.Concurrency, 0), limit)
 	p.resized = now
@@ -80,9 +76,6 @@ func (p *prefetch) resize(sub *Subscription, now time.Time) {
 
 // awaitPrefetch waits until there is enough room for a request, and returns the number of messages to ask for.
 func (s *slots) awaitPrefetch(ctx context.Context) int {
-	if s.r.order != nil {
-		s.r.order.awaitFastLane(ctx)
-	}
 	for {
 		s.mu.Lock()
 		now := time.Now()
@@ -108,9 +101,6 @@ func (s *slots) awaitPrefetch(ctx context.Context) int {
 func (s *slots) windowLocked() int { return 2*s.r.sub.Concurrency + s.prefetch.extra }
 
 func (s *slots) roomLocked() int {
-	if s.r.order != nil && s.r.order.takeover != nil {
-		return s.windowLocked() // no handler runs until all unacked messages have arrived, so keep pulling
-	}
 	if s.r.gate.paused.Load() {
 		return s.windowLocked() // while paused, an open pull request detects a resume or a deleted durable
 	}
@@ -120,13 +110,10 @@ func (s *slots) roomLocked() int {
 // requestLocked returns how many messages the runner should ask for now, or 0.
 func (s *slots) requestLocked() int {
 	room, paused := s.roomLocked(), s.r.gate.paused.Load()
-	// The budget does not stop an ordered subscription, which must keep pulling to reach other aggregates. It stays
-	// within the budget by unloading the content of waiting messages.
-	if 4*room < s.windowLocked() || s.r.order == nil && !paused && !s.r.budget.allows() {
+	if 4*room < s.windowLocked() || !paused && !s.r.budget.allows() {
 		return 0
 	}
-	takesOver := s.r.order != nil && s.r.order.takeover != nil
-	if s.r.sub.FairBy == "" || paused || takesOver {
+	if s.r.sub.FairBy == "" || paused {
 		return room
 	}
 	return min(room, s.fairRoomLocked())

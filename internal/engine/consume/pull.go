@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	pullExpiry      = 5 * time.Second  // expiry of a pull request in a cluster or for an ordered subscription
+	pullExpiry      = 5 * time.Second  // expiry of a pull request in a cluster
 	longPullExpiry  = 30 * time.Second // expiry of other pull requests
 	largePullExpiry = time.Second      // expiry of a request that was enlarged to hide a long round trip
 	pullRetryDelay  = 500 * time.Millisecond
@@ -63,17 +63,14 @@ type puller struct {
 }
 
 // pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
-// when ctx ends, or when an ordered subscription loses its lease.
-func (r *runner) pull(ctx, handlers, tenure context.Context) error {
+// when ctx ends.
+func (r *runner) pull(ctx, handlers context.Context) error {
 	p, err := newPuller(r, handlers)
 	if err != nil {
 		return err
 	}
 	pulling, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	if tenure != nil {
-		defer context.AfterFunc(tenure, func() { stop(nil) })()
-	}
 	defer r.bus.OnDenied(func(e *meshtype.PermissionError) bool {
 		if !(*natsconn.Denial)(e).Affects(p.subject) {
 			return false
@@ -86,9 +83,8 @@ func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 	if ctx.Err() != nil {
 		r.slots.stop() // stopping also naks the messages that are still in transit
 	}
-	leaseEnded := tenure != nil && tenure.Err() != nil
-	p.close(!leaseEnded)
-	if leaseEnded || ctx.Err() != nil {
+	p.close()
+	if ctx.Err() != nil {
 		return nil
 	}
 	return err
@@ -100,16 +96,11 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 		subject: r.bus.JS.Route(jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName()),
 		closed:  make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
 	}
-	switch {
-	case p.clustered(), r.bus.AcrossLink(): // the durable's server may die while the connection stays up
+	p.expiry = longPullExpiry
+	p.heartbeat = longPullExpiry / 2
+	if p.clustered() || r.bus.AcrossLink() { // the durable's server may die while the connection stays up
 		p.expiry = pullExpiry
 		p.heartbeat = time.Second
-	case r.order != nil: // the request of a stopped process must expire before its lease does
-		p.expiry = pullExpiry
-		p.heartbeat = pullExpiry / 2
-	default:
-		p.expiry = longPullExpiry
-		p.heartbeat = longPullExpiry / 2
 	}
 	p.readable = r.bus.JS.Link(handlers).Readable() - bounds.WireReserve
 	var err error
@@ -129,11 +120,11 @@ func (p *puller) clustered() bool {
 	return c != nil && c.Name != ""
 }
 
-// close unsubscribes from the inbox. With drain, it first receives the messages that are in transit.
-func (p *puller) close(drain bool) {
+// close unsubscribes from the inbox. It first receives the messages that are in transit.
+func (p *puller) close() {
 	p.r.bus.Conn.RemoveStatusListener(p.connected)
 	// Without a connection, a drain would wait 10 s for the server.
-	if !drain || !p.r.bus.Conn.IsConnected() || p.sub.Drain() != nil {
+	if !p.r.bus.Conn.IsConnected() || p.sub.Drain() != nil {
 		_ = p.sub.Unsubscribe() // fails only if it is closed already
 	}
 	<-p.closed
@@ -339,7 +330,7 @@ func (p *puller) answersPing(ctx context.Context) bool {
 func (p *puller) awaitRecords(ctx context.Context) {
 	for began := time.Now(); p.clustered() && time.Since(began) < stallAfter; {
 		asking, cancel := context.WithTimeout(ctx, p.heartbeat)
-		_, _, err := p.r.ledger.ReadLease(asking, p.r.sub.Name) // any key will do
+		_, _, err := p.r.ledger.Record(asking, p.r.sub.Name, "none") // any key will do
 		cancel()
 		if !bus.Unreachable(err) || retry.Sleep(ctx, pullRetryDelay/2) != nil {
 			return

@@ -86,7 +86,7 @@ func (d *delivery) repairStep() repairStep {
 		return runLater // the relay has sent it before it knew of the repair
 	}
 	loss := repairs.Approved(d.event.Consumer)
-	if loss == nil || d.ordered == nil {
+	if loss == nil || !d.r.sub.Ordered {
 		return runNow
 	}
 	switch part := loss.Asked(d.event.Source); {
@@ -109,8 +109,7 @@ func (d *delivery) yieldToRepair(ctx context.Context) bool {
 	case runLater:
 		d.finish(ctx, settlement{answer: nakAfter(repairPause)})
 	case runResent:
-		d.passedOver = true
-		d.finish(ctx, settlement{answer: message.Ack})
+		d.returnToRow(ctx, d.attempt)
 	}
 	return true
 }

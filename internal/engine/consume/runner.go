@@ -44,7 +44,6 @@ type runner struct {
 	binds      int // attempts to bind the durable
 	failedIDs  failedIDs
 	lateChecks *rate.Limiter    // see maybeSentBefore
-	order      *order           // nil unless the subscription is ordered
 	limiter    *limiter.Limiter // nil unless the subscription has a Limit
 	gatherer   *gather.Gatherer // nil unless a handler takes batches
 	gate       *pauseGate
@@ -62,6 +61,7 @@ type runner struct {
 
 	fewAcksPending atomic.Bool               // the server has lowered the durable's MaxAckPending, so late acks would slow it
 	streamCreated  atomic.Pointer[time.Time] // creation time of the stream in which the durable is bound
+	durableCreated atomic.Pointer[time.Time]
 
 	slots      slots
 	suspects   crashSuspects
@@ -73,6 +73,7 @@ type runner struct {
 	sawLongRun time.Time // only noteBusy uses it
 	starvation starvation
 	delayed    delayedMessages
+	handedBack handedBack
 
 	postponements, lateSuccesses rate.Sometimes // pace their log
 }
@@ -107,19 +108,14 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.warnOfMissingUnits()
 	if sub.Limit != (meshtype.Limit{}) {
 		r.limiter = limiter.New(limiter.Config{
-			Subscription: sub.Name, Limit: sub.Limit, AckWait: sub.AckWait, Ordered: sub.Ordered,
+			Subscription: sub.Name, Limit: sub.Limit, AckWait: sub.AckWait,
 			Bus: r.bus, Bucket: r.registry.Checkpoints.Bucket, LogFault: r.logFault,
 		})
 	}
 	if sub.Batches != nil {
 		r.gatherer = r.newGatherer()
 	}
-	if sub.Ordered {
-		r.order = newOrder(r)
-		pool.decided.OnDecision(sub.Name, func([]ledger.Decision) { r.order.wakeDecided() })
-	} else {
-		pool.decided.OnDecision(sub.Name, r.recallDecided)
-	}
+	pool.decided.OnDecision(sub.Name, r.recallDecided)
 	return r
 }
 
@@ -141,10 +137,7 @@ func (r *runner) run(ctx context.Context) {
 	if len(r.sub.Topics) > 0 && len(r.sub.Databases) > 0 {
 		watch.Go(func() { r.markWriters(watching) })
 	}
-	if r.order != nil {
-		watch.Go(func() { r.order.runUnderLease(watching, handlers) })
-	}
-	if r.order == nil && r.sub.FairBy != "" {
+	if r.sub.FairBy != "" {
 		watch.Go(func() { r.slots.growSurplusInStalls(watching) })
 	}
 	// The limiter outlives cutOff, so that it gives back the slots of cancelled handlers.
@@ -157,14 +150,7 @@ func (r *runner) run(ctx context.Context) {
 	defer stopLimiting()
 
 	for ctx.Err() == nil {
-		var tenure context.Context // ends with the lease of an ordered subscription
-		if r.order != nil {
-			tenure = r.order.await(ctx)
-			if tenure == nil {
-				break
-			}
-		}
-		if err := r.consume(ctx, handlers, tenure); errors.Is(err, errRunnerOutdated) {
+		if err := r.consume(ctx, handlers); errors.Is(err, errRunnerOutdated) {
 			<-ctx.Done()
 		} else if err != nil && ctx.Err() == nil {
 			r.logFault(err).Msg("consuming stopped, starting again")
@@ -192,20 +178,16 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// consume binds the durable if necessary, and pulls messages. For an ordered subscription it returns when the lease
-// ends.
-func (r *runner) consume(ctx, handlers, tenure context.Context) error {
+// consume binds the durable if necessary, and pulls messages.
+func (r *runner) consume(ctx, handlers context.Context) error {
 	if r.consumer == nil {
 		r.startRound()
 		r.pool.bindings[r.sub.Name].checkSoon() // NATS may have lost the binding too
 		if err := r.bind(ctx); err != nil {
 			return err
 		}
-		if tenure != nil && tenure.Err() != nil {
-			return nil
-		}
 	}
-	err := r.pull(ctx, handlers, tenure)
+	err := r.pull(ctx, handlers)
 	if err != nil {
 		r.consumer = nil
 	}

@@ -72,10 +72,9 @@ func (r *runner) outdate() error {
 	return errRunnerOutdated
 }
 
-// matchesDurable reports whether the runner's AckWait, Ordered and HoldOnFailure match the durable's.
+// matchesDurable reports whether the runner's AckWait and Ordered match the durable's.
 func (r *runner) matchesDurable(cfg jetstream.ConsumerConfig) bool {
-	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true") &&
-		(r.sub.HoldOnFailure || !registry.Holds(cfg))
+	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
 }
 
 // ackWaitOf returns the durable's AckWait. If that value is out of range, it returns the subscription's AckWait
@@ -160,11 +159,8 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, idl
 			if lost := slices.DeleteFunc(declared.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
 				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
 			}
-			if sub.AckWait != declared.AckWait || sub.Ordered != declared.Ordered || sub.HoldOnFailure != declared.HoldOnFailure {
+			if sub.AckWait != declared.AckWait || sub.Ordered != declared.Ordered {
 				coded := meshtype.Settings{AckWait: declared.AckWait, Ordered: &declared.Ordered}
-				if sub.HoldOnFailure != declared.HoldOnFailure {
-					coded.HoldOnFailure = &declared.HoldOnFailure
-				}
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
 					Str("command", registry.SetCommand(coded, declared.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
@@ -194,7 +190,6 @@ func (pool *Pool) serverSettings(ctx context.Context, declared *Subscription) (_
 		cfg := info.Config
 		sub.AckWait = ackWaitOf(cfg, declared)
 		sub.Ordered = declared.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
-		sub.HoldOnFailure = declared.HoldOnFailure || registry.Holds(cfg)
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, err
 	}

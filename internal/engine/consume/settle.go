@@ -38,6 +38,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 	switch {
 	case abandoned:
 		d.r.hung.remove(d)
+		d.hasReturned.Store(true)
 		d.r.log.Info().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		reachFaultPoint("handled")
@@ -52,7 +53,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 		}
 		d.settle(handlers, d.failure)
 	}
-	next := d.r.slots.release(task{d, handlers}, state, called && !abandoned && d.failure == nil && !d.staysExhausted() || d.passedOver, freeWorker)
+	next := d.r.slots.release(task{d, handlers}, state, freeWorker)
 	if !abandoned {
 		d.r.running.Done()
 	}
@@ -65,20 +66,19 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
 	uninterrupted := d.interruptions == d.r.interruptions()
 	d.failIfBlockedByHungHandler(f)
-	d.notePostponement(f)
 	switch {
 	case f == nil && d.record == nil && (uninterrupted || d.isRefill()): // a record would also answer for a later refill
 		o := d.outcome()
 		o.Duration = took
 		o.Message = bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.event.Source, outcome: o, answer: message.Ack, patience: d.patience()})
+		d.finish(handlers, settlement{source: d.event.Source, outcome: o, answer: (*message).Ack, patience: d.patience()})
 		return
 	case handlers.Err() != nil:
 		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.
 		d.undoStart(handlers)
 		d.count(attemptUncounted)
-		d.finish(handlers, settlement{answer: message.Nak})
+		d.finish(handlers, settlement{answer: (*message).Nak})
 		return
 	case d.functionIsDue() && d.countsAsRun(f, took):
 		d.settleFunction(handlers, f, took)
@@ -148,7 +148,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	d.count(attemptOutcome(f, d.record))
 	switch {
 	case f == nil:
-		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: message.Ack})
+		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: (*message).Ack})
 	case d.record.Exhausted:
 		d.deadLetter(handlers)
 	default:
@@ -296,28 +296,28 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	return o
 }
 
-// hasRow reports whether the event can wait in its outbox row. An ordered event cannot, because it would lose its place.
-// The row is presumed to exist until the relay sends the message back with [sibling.HeaderNoRow].
+// hasRow reports whether the event can wait in its outbox row. The row is presumed to exist until the relay sends the
+// message back with [sibling.HeaderNoRow].
 func (d *delivery) hasRow() bool {
-	return d.event.Source != "" && d.ordered == nil && d.msg.Headers().Get(sibling.HeaderNoRow) == ""
+	return d.event.Source != "" && d.msg.Headers().Get(sibling.HeaderNoRow) == ""
 }
 
 // shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours, and
-// only the relay can give tenants their turns.
+// only the relay can give tenants their turns. A carried event has no message of its own.
 func (d *delivery) shouldWaitInRow(rec *meshtype.Record) bool {
-	takesTurns := d.r.sub.FairBy != "" && !rec.NextRetryAt.IsZero()
-	return d.hasRow() && (takesTurns || ledger.InOvertime(rec))
+	needsRelay := (d.r.sub.FairBy != "" || d.isCarried) && !rec.NextRetryAt.IsZero()
+	return d.hasRow() && (needsRelay || ledger.InOvertime(rec))
 }
 
 // retry stores the failed outcome, and has the event delivered again at the record's next retry time.
 func (d *delivery) retry(ctx context.Context) {
 	// If the row has sent this message after the failure, it would ignore that outcome now.
-	if d.record.WaitsInOutbox && d.hasRow() && ledger.LastAttempt(d.record) > d.event.LastAttempt {
+	if d.isCarried || d.record.WaitsInOutbox && d.hasRow() && ledger.LastAttempt(d.record) > d.event.LastAttempt {
 		d.retryFromRow(ctx, d.record)
 		return
 	}
 	at := d.record.NextRetryAt
-	d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: func(msg message) error {
+	d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: func(msg *message) error {
 		return d.nakAfter(max(at.Sub(d.r.bus.Now()), 0))(msg)
 	}})
 }
@@ -356,17 +356,15 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 }
 
 // waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming. If
-// the event has no row, or its subscription is ordered, the message stays unacked instead.
+// the event has no row, the message stays unacked instead.
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	if !d.hasRow() {
 		d.logPostponement(o)
-		s := d.reportWait(o)
-		s.answer = d.nakAfter(o.RetryIn)
-		d.finish(ctx, s)
+		d.finish(ctx, settlement{answer: d.nakAfter(o.RetryIn)})
 		return
 	}
 	o.Postponed = true
-	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: message.Ack})
+	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: (*message).Ack})
 }
 
 // deadLetter stores the exhausted event's dead letter and outcome, and terminates the message.
@@ -398,7 +396,7 @@ func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Recor
 	reachFaultPoint("buried")
 	d.r.meters.dead.Inc()
 	d.logDeadLetter(ctx, rec)
-	s.answer = func(msg message) error { return msg.TermWithReason(rec.ErrorCode) }
+	s.answer = func(msg *message) error { return msg.TermWithReason(rec.ErrorCode) }
 	d.finish(ctx, s)
 }
 
@@ -407,7 +405,16 @@ func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Recor
 func (d *delivery) finish(ctx context.Context, s settlement) {
 	s.delivery = d
 	s.inbox = d.onceInboxName()
-	if !d.r.pool.outcomes.add(ctx, s) {
+	if d.run != nil && d.continueRun(ctx, s) {
+		return
+	}
+	if d.isCarried {
+		s = d.endRun(s)
+	}
+	if d.run != nil || d.line.followed {
+		s.patience = isAwaited
+	}
+	if !d.keepWhileHanging(ctx, s) && !d.r.pool.outcomes.add(ctx, s) {
 		d.r.slots.forget(d)
 	}
 }
@@ -415,8 +422,8 @@ func (d *delivery) finish(ctx context.Context, s settlement) {
 // patience returns the patience of a plain success.
 func (d *delivery) patience() patience {
 	switch {
-	case d.ordered != nil || len(d.event.Payload) > maxWaitingPayload || d.r.fewAcksPending.Load() || d.r.sub.Budget != nil:
-		return neverWaits
+	case len(d.event.Payload) > maxWaitingPayload || d.r.fewAcksPending.Load() || d.r.sub.Budget != nil:
+		return waitsBriefly
 	case d.event.Headers[sibling.FlowKeyHeader] != "" && d.r.sub.database(&d.event) != nil:
 		// A flow goes on when the handler commits, and the inbox stops a repeat.
 		return alwaysWaits
@@ -436,15 +443,15 @@ func (d *delivery) onceInboxName() string {
 	return ""
 }
 
-func nakAfter(delay time.Duration) func(message) error {
-	return func(msg message) error { return msg.NakWithDelay(delay) }
+func nakAfter(delay time.Duration) func(*message) error {
+	return func(msg *message) error { return msg.NakWithDelay(delay) }
 }
 
 // nakAfter returns the answer that brings the message back after delay, or soon after an operator's decision.
-func (d *delivery) nakAfter(delay time.Duration) func(message) error {
-	if delay >= longDelay && d.ordered == nil {
+func (d *delivery) nakAfter(delay time.Duration) func(*message) error {
+	if delay >= longDelay {
 		recorded := d.record != nil && d.record.Generation == d.event.Generation && d.record.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry
-		d.r.delayed.byEvent.Store(d.event.ID, delayedMessage{d.pulled.msg.Reply, d.event.Generation, time.Now().Add(delay), d.streamCreated, recorded})
+		d.r.delayed.byEvent.Store(d.event.ID, delayedMessage{d.msg.raw.Reply, d.event.Generation, time.Now().Add(delay), d.streamCreated, recorded})
 	}
 	return nakAfter(delay)
 }
@@ -454,12 +461,13 @@ func (d *delivery) withhold() {
 	if err := d.msg.NakWithDelay(recall.Delay); err != nil {
 		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 	}
+	d.noteNak()
 }
 
 // noteAck remembers that a delivery's message was acked or terminated, so that the ack can be repeated if the server
 // did not receive it.
 func (d *delivery) noteAck() {
-	if d.pulled.acked || d.ordered != nil && d.ordered.acked.Load() {
+	if d.msg.acked {
 		d.r.recall.Acked(d.incarnation, d.meta.Sequence.Stream)
 	}
 }

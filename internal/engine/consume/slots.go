@@ -14,7 +14,7 @@ import (
 const maxConcurrentRecordWrites = 512
 
 // slots takes a runner's messages, and starts a handler for each while fewer than Concurrency run. Its mutex also guards
-// the state that decides which delivery gets the next slot: [order] and [crashSuspects].
+// the state that decides which delivery gets the next slot: [crashSuspects].
 type slots struct {
 	r     *runner
 	freed chan struct{} // signalled when there is more room for messages
@@ -44,26 +44,30 @@ const (
 
 // take accepts a message. Heartbeats keep it alive until it is acked or nak'd.
 func (s *slots) take(handlers context.Context, msg *nats.Msg) {
-	if s.r.order != nil {
-		s.r.order.take(handlers, msg)
+	meta, err := metadataOf(msg)
+	if err != nil {
+		s.r.log.Error().Err(err).Msg("message without JetStream metadata")
 		return
 	}
-	d := &delivery{r: s.r, pulled: pulledMsg{nc: s.r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: s.r.interruptions()}
-	d.msg = &d.pulled
+	d := &delivery{r: s.r, msg: message{nc: s.r.bus.Conn, raw: msg}, meta: meta, memory: messageMemory(msg), startedAt: time.Now(), interruptions: s.r.interruptions()}
+	d.line = lineMarksOf(msg.Header)
+	if d.line.isHead {
+		d.noteRepeat()
+	}
 	d.readAt = d.startedAt
 	d.incarnation = s.r.recall.Incarnation()
 	d.streamCreated = s.r.streamCreatedAt()
 	tenant := s.r.sub.tenantOf(msg.Header)
 	s.mu.Lock()
-	s.prefetch.arrived(messageMemory(msg), d.startedAt)
+	s.prefetch.arrived(d.memory, d.startedAt)
 	if s.r.sub.FairBy != "" {
-		s.surplus.noteDelivery(&d.pulled)
+		s.surplus.noteDelivery(meta.Sequence.Consumer)
 	}
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
 	refused := s.stopped || s.prefetchedLocked() >= s.r.sub.nearWindow()+s.prefetch.extra
-	withheld := s.r.recall.Withholds(d.pulled.sequence)
+	withheld := s.r.recall.Withholds(meta.Sequence.Stream)
 	if !refused && !withheld {
-		s.queueLocked(d, tenant, false)
+		s.queueLocked(d, tenant)
 		s.keepAliveLocked(d)
 		s.startLocked(handlers)
 	}
@@ -91,20 +95,11 @@ func (s *slots) startLocked(handlers context.Context) {
 func (s *slots) fillSlotsLocked(handlers context.Context) {
 	s.r.suspects.nextLocked()
 	for !s.waiting.isEmpty() && s.hasSlotLocked() {
-		if s.r.order != nil && (s.r.order.takeover != nil || !s.r.order.holdsLeaseLocked()) {
-			return
-		}
 		next := s.nextTenantLocked()
 		if next < 0 {
 			return
 		}
 		t := task{s.takeNextLocked(next), handlers}
-		if s.r.order != nil {
-			t.handlers = s.r.order.assignNextLocked(t.d)
-			if t.handlers == nil {
-				continue
-			}
-		}
 		s.enterShareLocked(t.d, handlers)
 		s.busy++
 		s.r.running.Add(1)
@@ -114,13 +109,12 @@ func (s *slots) fillSlotsLocked(handlers context.Context) {
 
 // hasSlotLocked reports whether a delivery that waits may take a slot now.
 func (s *slots) hasSlotLocked() bool {
-	// A handler of an ordered subscription may have to read its message again, which needs room in the budget.
-	return s.busy < s.r.sub.Concurrency && !s.stopped && s.r.gate.open() && (s.r.order == nil || s.busy == 0 || s.r.budget.allows())
+	return s.busy < s.r.sub.Concurrency && !s.stopped && s.r.gate.open()
 }
 
 // leaveSlot frees the slot of a delivery whose handler has returned, so that another handler can run while the failure
 // record is stored. The message still counts against the prefetch window, so a process that cannot store records stops
-// pulling. In an ordered subscription, the aggregate's next event still waits until the record is stored.
+// pulling.
 func (s *slots) leaveSlot(handlers context.Context, d *delivery) slotState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,14 +128,11 @@ func (s *slots) leaveSlot(handlers context.Context, d *delivery) slotState {
 	return storingRecord
 }
 
-// release frees the slot of a finished delivery, and returns the worker's next task. passed means that the handler
-// succeeded or that the event was passed over. w is nil if the handler called runtime.Goexit.
-func (s *slots) release(t task, state slotState, passed bool, w worker) task {
+// release frees the slot of a finished delivery, and returns the worker's next task. w is nil if the handler called
+// runtime.Goexit.
+func (s *slots) release(t task, state slotState, w worker) task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if t.d.ordered != nil {
-		s.r.order.handlerEndedLocked(t.d, passed)
-	}
 	switch state {
 	case inSlot:
 		s.busy--
@@ -172,9 +163,6 @@ func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 // handBack naks the messages that have been waiting for a slot for at least the duration waited. If keep is positive, so
 // many messages are exempt, and so is the surplus of slow tenants.
 func (s *slots) handBack(keep int, waited time.Duration) {
-	if s.r.order != nil {
-		return // an ordered subscription naks its messages in handOver, after the last handler
-	}
 	s.mu.Lock()
 	var back []*delivery
 	seen := 0
@@ -182,7 +170,7 @@ func (s *slots) handBack(keep int, waited time.Duration) {
 		if t.surplus && keep > 0 {
 			return
 		}
-		t.first = slices.DeleteFunc(t.first, func(d *delivery) bool {
+		t.waiting = slices.DeleteFunc(t.waiting, func(d *delivery) bool {
 			seen++
 			if seen <= keep || time.Since(d.startedAt) < waited {
 				return false
@@ -230,13 +218,11 @@ func (s *slots) stop() {
 // forget stops the heartbeats for a delivery whose message was acked or nak'd, or never will be.
 func (s *slots) forget(d *delivery) {
 	d.noteAck()
+	d.noteNak()
 	s.mu.Lock()
 	if s.r.heartbeats.remove(d) && s.r.budget.charge(d, -1) {
 		s.signalFreed()
 	}
 	s.r.suspects.forgetLocked(d)
-	if s.r.order != nil {
-		s.r.order.forgetLocked(d)
-	}
 	s.mu.Unlock()
 }

@@ -30,7 +30,6 @@ type Subscription struct {
 	AwaitHandler time.Duration
 
 	SetsConcurrency bool // Concurrency is not a default
-	HoldOnFailure   bool
 	AnyDatabase     bool
 	FairBy          string
 	Batches         *Batches // nil unless a handler takes batches

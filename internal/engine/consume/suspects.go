@@ -52,7 +52,6 @@ func (c *crashSuspects) awaitTurn(handlers context.Context, d *delivery) bool {
 		return true
 	case <-handlers.Done():
 	case <-d.r.stopping:
-		s.stop() // stop now, or an ordered subscription could start the aggregate's next event
 	}
 	s.mu.Lock()
 	if i := slices.Index(c.waiting, w); i >= 0 {
@@ -60,7 +59,7 @@ func (c *crashSuspects) awaitTurn(handlers context.Context, d *delivery) bool {
 		s.busy++ // take a slot, because the delivery releases one when it ends
 	}
 	s.mu.Unlock()
-	d.finish(handlers, settlement{answer: message.Nak})
+	d.finish(handlers, settlement{answer: (*message).Nak})
 	return false
 }
 

@@ -33,10 +33,6 @@ type handlerCache struct {
 	at        time.Time
 	others    []roster.Process
 	unhandled map[string]unhandledType // types that no process handles, by subscription and type
-
-	// unclaimed holds, by subscription, the last time that an offered lease was not taken by any process with the
-	// required handler. Announcements older than that are assumed to come from killed processes.
-	unclaimed map[string]time.Time
 }
 
 // unhandledType holds the first and last time that this process received an event of an unhandled type.

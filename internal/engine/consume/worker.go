@@ -46,7 +46,7 @@ func (s *slots) work(w worker) {
 		t := s.nextTaskLocked(w)
 		s.mu.Unlock()
 		for t.d != nil {
-			t = t.d.run(t.handlers, w)
+			t = t.d.handle(t.handlers, w)
 		}
 	}
 }

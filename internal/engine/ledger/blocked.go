@@ -12,12 +12,8 @@ import (
 
 // Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. See mesh.Mesh.Blocked.
 func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]meshtype.BlockedKey, error) {
-	lease, _, err := l.ReadLease(ctx, subscription)
-	if err != nil {
-		return nil, err
-	}
 	heads := BlockedHeads{}
-	err = l.each(ctx, l.RecordSubject(subscription, "*"), func(msg *streamread.Message) {
+	err := l.each(ctx, l.RecordSubject(subscription, "*"), func(msg *streamread.Message) {
 		var rec meshtype.Record
 		if json.Unmarshal(msg.Data, &rec) == nil && Blocks(&rec) {
 			heads.Add(&rec)
@@ -26,7 +22,7 @@ func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]meshtype.B
 	if err != nil {
 		return nil, err
 	}
-	return heads.List(lease), nil
+	return heads.List(), nil
 }
 
 // Blocks reports whether later events of the aggregate wait for this one, if the subscription is ordered.
@@ -47,18 +43,11 @@ func (h BlockedHeads) Add(rec *meshtype.Record) {
 	}
 }
 
-// List returns the blocked aggregates, longest blocked first. The numbers of waiting events come from lease, which may
-// be nil.
-func (h BlockedHeads) List(lease *LeaseDocument) []meshtype.BlockedKey {
+// List returns the blocked aggregates, longest blocked first.
+func (h BlockedHeads) List() []meshtype.BlockedKey {
 	list := make([]meshtype.BlockedKey, 0, len(h))
 	for _, rec := range h {
-		b := meshtype.BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: *rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt, Followers: -1}
-		if lease != nil && !lease.Released {
-			if n, known := lease.Waiting[rec.EventID]; known {
-				b.Followers = n
-			}
-		}
-		list = append(list, b)
+		list = append(list, meshtype.BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: *rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt})
 	}
 	slices.SortFunc(list, func(a, b meshtype.BlockedKey) int {
 		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.AggregateType, b.AggregateType), cmp.Compare(a.AggregateID, b.AggregateID))

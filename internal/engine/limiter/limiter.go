@@ -136,7 +136,6 @@ type Config struct {
 	Subscription string
 	Limit        meshtype.Limit
 	AckWait      time.Duration // also how long a silent process keeps its slots
-	Ordered      bool          // only this process gets events, so none is given up for another process
 	Bus          *bus.Bus
 	Bucket       *kv.Bucket                 // holds the shared state
 	LogFault     func(error) *zerolog.Event // starts the log entry for a failed request

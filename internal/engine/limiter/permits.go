@@ -96,7 +96,7 @@ func (l *Limiter) await(ctx context.Context, stopping <-chan struct{}, p *Permit
 		case <-time.After(patience):
 		}
 		l.mu.Lock()
-		starved = !l.cfg.Ordered && time.Since(l.served) > l.cfg.AckWait
+		starved = time.Since(l.served) > l.cfg.AckWait
 		if starved && patience == l.cfg.AckWait {
 			l.gaveUp = time.Now()
 		}

@@ -53,18 +53,6 @@ func (m *Member) Acked(incarnation, seq uint64) {
 	m.acks.list = append(list, ack{seq, now})
 }
 
-// LatestAcks lists the stream sequences whose acks may be on their way to a replicated durable, or may be repeated.
-func (m *Member) LatestAcks() (sequences []uint64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, a := range m.acks.list {
-		if time.Since(a.at) < m.repairTime()+requestTimeout {
-			sequences = append(sequences, a.seq)
-		}
-	}
-	return sequences
-}
-
 // RepeatAcks sends the latest acks again, and waits until the server has processed them.
 func (m *Member) RepeatAcks(ctx context.Context) (err error) {
 	if m.replicated.Load() {

@@ -54,7 +54,7 @@ func NewBoard(b *bus.Bus, reg *registry.Registry) *Board {
 }
 
 // Watch looks for calls until ctx ends, with one read a second for all subscriptions. It reads nothing unless an
-// unordered subscription has a replicated durable. It polls, because a watcher's consumer may die with the same server.
+// subscription has a replicated durable. It polls, because a watcher's consumer may die with the same server.
 func (b *Board) Watch(ctx context.Context) {
 	select {
 	case <-ctx.Done():

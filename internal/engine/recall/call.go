@@ -114,7 +114,7 @@ func (m *Member) findLoss(ctx context.Context) (*loss, error) {
 	m.mu.Lock()
 	m.acks.unsure = m.Interruptions() != interruptions
 	m.mu.Unlock()
-	if m.Ordered || m.AckWait <= callTime || durable.NumAckPending <= len(m.held(durable.Delivered.Stream)) {
+	if m.AckWait <= callTime || durable.NumAckPending <= len(m.held(durable.Delivered.Stream)) {
 		return nil, nil
 	}
 	return &loss{time.Now(), durable.Delivered.Consumer, interruptions}, nil

@@ -25,6 +25,4 @@
 //
 // If a process does not answer, because it is dead or cut off, the caller naks nothing and AckWait
 // applies. A message that waits for a retry is recalled too; its failure record sends it back for the rest of its delay.
-//
-// An ordered subscription needs no call, because only the holder of its lease has messages. It uses [Naks] directly.
 package recall

@@ -18,7 +18,6 @@ type Config struct {
 	Subscription string
 	Durable      string
 	AckWait      time.Duration
-	Ordered      bool // the member only repeats acks
 	// Held returns the stream sequences of the messages that the process has taken and not yet acked or nak'd. It must
 	// use the lock under which the process calls [Member.Withholds] and takes a message.
 	Held func() []uint64
@@ -98,7 +97,7 @@ func (m *Member) Join(ctx context.Context, durable *jetstream.ConsumerInfo) {
 	if again {
 		m.Interrupt()
 	}
-	if m.replicated.Load() && !m.Ordered {
+	if m.replicated.Load() {
 		m.board.add(m)
 		if c, err := m.load(ctx); err == nil { // after an error the board shows an open call
 			m.see(c)
@@ -137,11 +136,10 @@ func (m *Member) noteLeader(durable *jetstream.ConsumerInfo) (changed bool) {
 	return m.leadership != before
 }
 
-// Withholds reports whether a message that has just arrived must go back to the server, with [Delay]. It calls seq only
-// while a call is open.
-func (m *Member) Withholds(seq func() uint64) bool {
+// Withholds reports whether a message that has just arrived must go back to the server, with [Delay].
+func (m *Member) Withholds(seq uint64) bool {
 	w := m.withheld.Load()
-	return w != nil && seq() <= w.upTo
+	return w != nil && seq <= w.upTo
 }
 
 // see starts or ends the withholding for a call, and has an open call answered.

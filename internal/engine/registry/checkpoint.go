@@ -19,7 +19,6 @@ func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.S
 	f.Kind = d.Kind
 	f.Consumers = d.Consumers
 	f.Ordered = d.Ordered
-	f.HoldOnFailure = d.HoldOnFailure
 	f.FairBy = d.FairBy
 	f.StreamCreated = stream.Created
 	f.Seq = d.AckFloor

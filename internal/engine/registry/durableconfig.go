@@ -82,7 +82,6 @@ func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ack
 		return err
 	}
 	cfg := DurableConfig(reg.bus.Names, f.Subscription, f.Consumers, ackWait, f.Ordered)
-	SetHold(&cfg, f.HoldOnFailure)
 	SetFairBy(&cfg, f.FairBy)
 	if err := StartAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
 		return err

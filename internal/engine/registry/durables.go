@@ -55,7 +55,7 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[MetaOrdered] == "true", Filters: FiltersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
-		HoldOnFailure: Holds(cfg), FairBy: FairBy(cfg),
+		HeldBefore: cfg.Metadata[metaHeldBefore] == "true", FairBy: FairBy(cfg),
 	}
 	d.AckWait = info.Config.AckWait
 	d.AtAckLimit = info.Config.MaxAckPending > 0 && info.NumAckPending >= info.Config.MaxAckPending
@@ -174,18 +174,5 @@ func (reg *Registry) DurableInfo(ctx context.Context, name string) (*jetstream.C
 // MetaOrdered marks the durable of an ordered subscription.
 const MetaOrdered = "mesh.ordered"
 
-// metaHold marks the durable of a subscription with HoldOnFailure.
-const metaHold = "mesh.hold"
-
-// Holds reports whether a durable has HoldOnFailure. An unordered durable may still have the mark.
-func Holds(cfg jetstream.ConsumerConfig) bool {
-	return cfg.Metadata[metaHold] == "true" && cfg.Metadata[MetaOrdered] == "true"
-}
-
-// SetHold sets or clears HoldOnFailure in a durable's configuration.
-func SetHold(cfg *jetstream.ConsumerConfig, hold bool) {
-	delete(cfg.Metadata, metaHold)
-	if hold {
-		cfg.Metadata[metaHold] = "true"
-	}
-}
+// metaHeldBefore is on the durables of release 0.8 whose exhausted events held their aggregates.
+const metaHeldBefore = "mesh.hold"

@@ -10,29 +10,28 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
 
 // Inherit makes a new owner of a consumer resume where the consumer's latest removed owner stopped, if that one has
 // left its checkpoint. It copies the checkpoint, the failure records and the pending replays, and leaves the removed
-// owner unchanged. It refuses an unordered heir of an owner that holds aggregates. Call it before the heir's durable is
+// owner unchanged. It refuses an unordered heir of an ordered owner. Call it before the heir's durable is
 // created. It may be repeated.
 func (reg *Registry) Inherit(ctx context.Context, heir, consumer string, ordered bool) error {
 	former, err := reg.FormerOwner(ctx, consumer, heir)
 	if former == nil {
 		return err
 	}
-	if former.HoldOnFailure && !ordered {
-		return check.Errorf("ordered", "must be set, because the former owner %s holds aggregates on failure, and its held events would run; "+
-			"`jetmesh subs set` can end the hold afterwards", former.Subscription)
+	if former.Ordered && !ordered {
+		return check.Errorf("ordered", "must be set, because the former owner %s is ordered, and its held events would run; "+
+			"`jetmesh subs set` can end the order afterwards", former.Subscription)
 	}
 	// The checkpoint comes first, or the records would look like the leftovers of a forgotten subscription.
 	checkpoint := &meshtype.Checkpoint{
 		Subscription: heir, Kind: meshtype.KindOwner, Consumers: []string{consumer}, StreamCreated: former.StreamCreated, Seq: former.Seq,
-		HoldOnFailure: former.HoldOnFailure,
-		At:            former.At.Add(-time.Nanosecond), // an interrupted copy must not pass for the latest owner
+		Ordered: former.Ordered,
+		At:      former.At.Add(-time.Nanosecond), // an interrupted copy must not pass for the latest owner
 	}
 	if err := reg.Checkpoints.Set(ctx, reg.bus.Names.OwnerDurable(heir), checkpoint); err != nil {
 		return err
@@ -84,15 +83,6 @@ func (reg *Registry) handBack(ctx context.Context, name string) error {
 func (reg *Registry) passOn(ctx context.Context, former, heir *meshtype.Checkpoint, consumer string) error {
 	if _, err := reg.ledger.MoveRecords(ctx, former.Subscription, heir.Subscription, except(former.Consumers, []string{consumer})); err != nil {
 		return err
-	}
-	if former.HoldOnFailure && !heir.HoldOnFailure {
-		_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(heir.Subscription), func(f *meshtype.Checkpoint, found bool) bool {
-			f.HoldOnFailure = true
-			return found
-		})
-		if err != nil {
-			return err
-		}
 	}
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {

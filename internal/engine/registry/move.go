@@ -164,8 +164,6 @@ func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *mesh
 		err = refuseChange("a subscription %s was removed and has left its checkpoint: choose another name, or run `jetmesh subs rm %[1]s --forget`", to.Name)
 	case to.Durable != nil && from.Durable.Ordered && !to.Durable.Ordered:
 		err = refuseChange("%s is ordered and %s is not: run `jetmesh subs set %[2]s --ordered` first", from.Name, to.Name)
-	case to.Durable != nil && from.Durable.HoldOnFailure && !to.Durable.HoldOnFailure:
-		err = refuseChange("%s holds aggregates on failure and %s does not: run `jetmesh subs set %[2]s --hold-on-failure` first", from.Name, to.Name)
 	}
 	return from, to, err
 }
@@ -294,7 +292,7 @@ func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState
 	}
 	info := stream.CachedInfo()
 	f := meshtype.Checkpoint{
-		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[MetaOrdered] == "true", HoldOnFailure: Holds(like), FairBy: FairBy(like),
+		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[MetaOrdered] == "true", FairBy: FairBy(like),
 		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(meshtype.MaxPause).UTC(),
 	}
 	if s.Floor != nil {

@@ -13,7 +13,6 @@ import (
 	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
@@ -110,11 +109,6 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		if err := reg.makeDurable(ctx, checkpoint, ackWait); err != nil {
 			return err
 		}
-	}
-	if _, revision, err := reg.ledger.ReadLease(ctx, from); err != nil {
-		return err
-	} else if revision > 0 {
-		copied = append(copied, kv.Version{Subject: reg.ledger.Subject(ledger.LeaseKey(from)), Revision: revision}) // the lease is deleted, not copied
 	}
 	if err := kv.Purge(ctx, reg.bus.JS, reg.ledger.Stream, copied...); err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/text/setting"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -23,9 +22,6 @@ func SetCommand(s meshtype.Settings, subscription string) string {
 	if s.Ordered != nil {
 		command += fmt.Sprintf(" --ordered=%t", *s.Ordered)
 	}
-	if s.HoldOnFailure != nil {
-		command += fmt.Sprintf(" --hold-on-failure=%t", *s.HoldOnFailure)
-	}
 	return command
 }
 
@@ -34,7 +30,7 @@ func SetCommand(s meshtype.Settings, subscription string) string {
 func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshtype.Settings, wait time.Duration) error {
 	switch {
 	case to == meshtype.Settings{}:
-		return check.Errorf("settings", "are empty: set AckWait, Ordered or HoldOnFailure")
+		return check.Errorf("settings", "are empty: set AckWait or Ordered")
 	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > bounds.MaxWait):
 		return check.Errorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)
 	case wait < 0:
@@ -54,10 +50,6 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 			}
 		}
 		ordered := *cmp.Or(to.Ordered, &s.Durable.Ordered)
-		hold := *cmp.Or(to.HoldOnFailure, &s.Durable.HoldOnFailure)
-		if err := reg.checkHold(ctx, s.Durable, ordered, hold); err != nil {
-			return err
-		}
 		if err := reg.halt(ctx, j, s); err != nil {
 			return err
 		}
@@ -66,43 +58,22 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 			return err
 		}
 		cfg := info.Config
-		SetHold(&cfg, hold)
 		cfg.AckWait = cmp.Or(to.AckWait, cfg.AckWait)
 		delete(cfg.Metadata, MetaOrdered)
 		if ordered {
 			cfg.Metadata[MetaOrdered] = "true"
+		} else {
+			delete(cfg.Metadata, metaHeldBefore)
 		}
 		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
 		}
 		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *meshtype.Checkpoint, found bool) bool {
 			f.Ordered = ordered
-			f.HoldOnFailure = hold
 			return found
 		})
 		return err
 	})
-}
-
-// checkHold refuses a value of HoldOnFailure that the subscription or one of its processes cannot have.
-func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered, hold bool) error {
-	switch name := d.Subscription; {
-	case hold && !ordered && d.HoldOnFailure:
-		return refuseChange("subscriber %s holds aggregates on failure, which needs order: %s", name,
-			setting.Name("set HoldOnFailure to false", "add --hold-on-failure=false"))
-	case hold && !ordered:
-		return check.Errorf("holdOnFailure", "needs order, and subscriber %s is unordered: %s", name, setting.Name("set Ordered", "add --ordered"))
-	case hold || !d.HoldOnFailure:
-		return nil
-	}
-	processes, err := reg.Processes(ctx)
-	for _, p := range processes {
-		if s := p.Subscription(d.Subscription); s != nil && s.HoldOnFailure {
-			return refuseChange("the code of process %s sets HoldOnFailure for subscriber %s: deploy it without HoldOnFailure first (a killed process counts for %s)",
-				p.Instance, d.Subscription, roster.StaleAfter)
-		}
-	}
-	return err
 }
 
 func (reg *Registry) checkOrderNotRequired(ctx context.Context, subscription string) error {

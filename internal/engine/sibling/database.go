@@ -22,8 +22,6 @@ type Database interface {
 	Name() string
 	// Check returns the error with which Postgres would refuse a note. A Shared database must not be asked.
 	Check(ctx context.Context) error
-	// Knock returns an error if Postgres does not answer, without waiting for the pool. It returns nil if it cannot tell.
-	Knock(ctx context.Context) error
 	// Exec runs a statement in a transaction of its own, with {{schema}} replaced. A Shared database must not be asked.
 	Exec(ctx context.Context, statement string, args ...any) error
 	// Identity is comparable, and the same for all clients of one outbox, as far as that is known.

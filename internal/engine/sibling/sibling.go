@@ -11,7 +11,6 @@ type Delivered struct {
 type WorkingOn struct {
 	Generation int `json:"gen,omitempty"`
 	Attempt    int `json:"att"`
-	WaitsFor   int `json:"next,omitempty"` // instead of Attempt: no handler runs, and the event waits for this attempt
 }
 
 // The states of a compensation command, as stored in outcomes. If two outcomes differ, the later one wins.

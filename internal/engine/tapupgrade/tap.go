@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
@@ -244,7 +243,7 @@ func (c *Conversion) eachEvent(ctx context.Context, t *tap, filter string, befor
 
 // deleteTap deletes the durable after its checkpoint, which alone would be a less exact position.
 func (c *Conversion) deleteTap(ctx context.Context, name string) error {
-	if err := c.ledger.Delete(ctx, ledger.LeaseKey(name)); err != nil {
+	if err := c.ledger.Delete(ctx, name+".order.lease"); err != nil {
 		return err
 	}
 	durable := taps.FormerDurable(name)

@@ -42,8 +42,8 @@ type Values struct {
 	NewBucketGrace time.Duration
 	// A subscriber gets CopyBatch copies at a time, and has at most MaxUnsettled that are not settled.
 	CopyBatch, MaxUnsettled int
-	// MaxParked bounds a subscriber's exhausted and held copies. They wait for an operator, so they have a bound of
-	// their own: one poisoned aggregate must not stop the others.
+	// MaxParked bounds a subscriber's failed copies, and those that follow a healthy event of their aggregate. They have a
+	// bound of their own: one slow aggregate must not stop the others.
 	MaxParked int
 	// MaxFairEvents bounds the rows of one consumer that wait in its tenants' queues, and a fair subscriber's copies.
 	// Queued retries count separately.

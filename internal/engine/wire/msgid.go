@@ -24,8 +24,8 @@ func CopiedReplayID(eventID, subscription string, generation int, streamSeq uint
 	return fmt.Sprintf("%s#%d", ReplayID(eventID, subscription, generation), streamSeq)
 }
 
-// ReplayWithoutRowID is the id of a replay whose outbox row is gone. It differs from [ReplayID], because an owner with
-// HoldOnFailure may have returned an earlier message of this generation.
+// ReplayWithoutRowID is the id of a replay whose outbox row is gone. It differs from [ReplayID], because an ordered
+// owner may have returned an earlier message of this generation.
 func ReplayWithoutRowID(eventID, subscription string, generation int) string {
 	return ReplayID(eventID, subscription, generation) + "#lost"
 }
@@ -69,12 +69,6 @@ func ResentID(base string, streamSeq uint64) string {
 // stream, where sequences repeat.
 func ResentAfterAttemptID(eventID string, streamSeq uint64, lastAttempt int) string {
 	return fmt.Sprintf("%s~%d", ResentID(eventID, streamSeq), lastAttempt)
-}
-
-// RedeliveredInOrderID is the id of a redelivery that names its predecessor. In a recreated stream, its [ResentID] alone
-// could equal the id of a message that the owner returned as held.
-func RedeliveredInOrderID(resentID string) string {
-	return resentID + "r"
 }
 
 // SharedKeyID is the id of an event whose idempotency key a different action has used.

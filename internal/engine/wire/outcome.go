@@ -28,8 +28,7 @@ type Outcome struct {
 	Postponed  bool          `json:"later,omitempty"` // the message is acked, and the relay republishes the row
 	Counted    bool          `json:"cnt,omitempty"`   // although Postponed is set, the run was a failed attempt
 
-	// Wait says why the event waits for another run. With Working, it is the report of an ordered subscriber, which keeps
-	// the message: see [WaitReport].
+	// Wait says why the event waits for another run.
 	Wait eventstate.Wait `json:"wait,omitempty"`
 
 	// Working marks a progress report from a handler that is still running.
@@ -50,16 +49,12 @@ type Outcome struct {
 	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
 }
 
-// WaitReport returns the outcome which says that an event waits in its process, for the given attempt. It has the form of
-// a progress report: a plain postponement would make the relay send the event again, behind the later events of its
-// aggregate.
-func WaitReport(id string, generation, attempt int, kind eventstate.Wait) Outcome {
-	return Outcome{EventID: id, Postponed: true, Wait: kind, Working: &sibling.WorkingOn{Generation: generation, WaitsFor: attempt}}
-}
+// CodeReturned is the Code of a postponed outcome whose message was acked without a run. The relay sends the event again
+// if its row still needs that. With Attempt 0 the outcome changes no row.
+const CodeReturned = "held"
 
-// CodeHeld is the Code of a postponed outcome that returns an event to its row, because its predecessor is not known to
-// have succeeded.
-const CodeHeld = "held"
+// IsReturned reports whether the outcome has [CodeReturned].
+func (o *Outcome) IsReturned() bool { return o.Postponed && o.Code == CodeReturned }
 
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }

@@ -50,7 +50,7 @@
 //   - Truncate blocks the writers, waits until all events and commands have ended, empties the first outbox and
 //     restarts its sequence. The oracle keeps a copy of the rows. Some later events reuse earlier idempotency keys.
 //   - Failover blocks the writers too, so the promoted standby has all events but lacks some of their outcomes.
-//   - Isolate lasts until a standby has taken over, which may take a minute. Postgres has no other fault meanwhile.
+//   - Isolate lasts 40 s. Postgres has no other fault meanwhile.
 //   - Vanish lasts until Postgres has freed the handler's notes, which must take less than a minute. Postgres has no
 //     other fault meanwhile.
 //   - Settings runs a server with unusual settings, such as a read-only database or max_request_batch. See settings.go.

@@ -74,8 +74,7 @@ type drill struct {
 
 	mu               sync.Mutex
 	wipes, failovers []span
-	hookOutages      []span // see [Evidence]
-	isolations       []isolation
+	hookOutages      []span    // see [Evidence]
 	runFindings      []Finding // problems seen during the run, as opposed to the oracle's findings
 	faultCounts      map[Kind]int
 	injected         []injectedFault

@@ -42,8 +42,6 @@ type Evidence struct {
 	Webhooks    map[Webhook]Receipt // every webhook that the receiver saw
 	HookOutages []span              // from each of Wipes until all endpoints existed again
 
-	Isolations []isolation
-
 	TapSources []string // the consumers to which the tap listens
 }
 
@@ -88,7 +86,6 @@ func (d *drill) collect(ctx context.Context) (Evidence, error) {
 	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers, Faults: d.injected, Pauses: d.pauses}
 	e.Webhooks = d.receiver.ledger
 	e.HookOutages = d.hookOutages
-	e.Isolations = d.isolations
 	e.TapSources = workload.TapSources
 	var err error
 	if e.Orders, err = queryAll[Order](ctx, d, `

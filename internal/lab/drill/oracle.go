@@ -116,7 +116,6 @@ func Judge(e Evidence) []Finding {
 	o.checkOrder()
 	o.checkCommands()
 	o.checkPauses()
-	o.checkIsolations()
 	o.checkLimit()
 	o.checkWebhooks()
 	o.checkTap()

@@ -43,7 +43,7 @@ const (
 	Settings Kind = "settings"
 	// Pause pauses a subscription.
 	Pause Kind = "pause"
-	// Isolate cuts the active process of an ordered subscriber off from Postgres, until a standby has taken over.
+	// Isolate cuts a handler's process off from Postgres, while the others go on.
 	Isolate Kind = "isolate"
 	// Vanish takes a machine away while it runs a transactional handler. No close reaches the servers.
 	Vanish Kind = "vanish"
@@ -189,7 +189,7 @@ func (k Kind) targets(cluster int) []string {
 	case Hold:
 		return writers
 	case Isolate:
-		return []string{isolatedSubscriber}
+		return handlers
 	case Vanish:
 		return slices.DeleteFunc(slices.Clone(handlers), func(p string) bool { return p == handlerWithOwnLimits })
 	case Pause:
@@ -281,7 +281,7 @@ func draw(r *rand.Rand, kind Kind) Fault {
 	case Settings, Pause:
 		f.For = 4*time.Second + length(3*time.Second, 8*time.Second, 20*time.Second)
 	case Isolate:
-		f.For = 30 * time.Second // an estimate: it lasts until the takeover
+		f.For = 40 * time.Second // longer than an outage takes to be reported
 	case Vanish:
 		f.For = 45 * time.Second // an estimate: it lasts until Postgres has freed the notes
 	case Full:

@@ -73,7 +73,7 @@ func checkWait(w *world, f *facts, r *reader, e *event, row client.Event) {
 	if len(runs) < 2 || settled(row) || r.name == "report" { // a reset postpones too
 		return
 	}
-	saysSo := eventstate.IsPostponement(row.WaitReason.Code)
+	saysSo := row.WaitReason.Code == eventstate.Postponed
 	keepsOn := postpones(e.Script) && runs[len(runs)-1].postponed && runs[len(runs)-2].postponed
 	deniesIt := !saysSo && (row.State == client.EventRetrying || row.WaitReason.Code == "queued")
 	excused := len(w.twins(r, e)) > 0 || w.timesMarked(e.Mark) > 0 || len(f.rowsOf(r.rowConsumer(), e)) > 1

@@ -27,7 +27,7 @@ var clashes = feature{
 	name: "clashes", needs: []string{"restores"},
 	// The first three purge notes or messages. With an edit, a handler has another cause when it writes again.
 	excludes: []string{"retention", "nights", "full-streams", "decisions"},
-	settings: map[string]string{"shop": "writes publishes publishes", "billing": "unordered unordered ordered hold"},
+	settings: map[string]string{"shop": "writes publishes publishes", "billing": "unordered ordered"},
 	words:    map[string]string{"process": "relay-gamma1", "script": billScript},
 	ops: []op{
 		{"place {new}", 5, placeOrder},
@@ -114,7 +114,6 @@ func handleBilling(_ *world, i *instance) []mesh.Subscription {
 	s.AckWait = i.settings.duration("ack-wait")
 	s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
 	s.Ordered = i.settings["billing"] != "unordered"
-	s.HoldOnFailure = i.settings["billing"] == "hold"
 	s.BatchSize = number(i.settings["batch"])
 	return []mesh.Subscription{s}
 }

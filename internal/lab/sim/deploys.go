@@ -28,7 +28,6 @@ var deploys = feature{
 	situations: []situation{
 		{name: "unrelayed", lines: "stop relay-alpha1; {emit} in=; ...; start relay-alpha1"},
 		{name: "unhandled", lines: "stop handler1; {emit}; ...; start handler1"},
-		{name: "renewing", needs: "ordering", lines: "restart-at handler1 request=lease; {emit}; wait 6s"},
 	},
 	next:  map[string]string{"burst": "restart", "handled": "unrelayed", "retrying": "restart", "failing": "restart", "running": "restart", "lagging": "restart", "restart": "burst", "restart-at": "burst"},
 	words: requestWords,

@@ -27,7 +27,7 @@ import (
 //   - order: in an ordered subscriber, the second crate waits for the first one's function.
 var exhaustions = feature{
 	name: "exhaustions", needs: []string{"failures"},
-	settings: map[string]string{"crates": "unordered unordered ordered hold"},
+	settings: map[string]string{"crates": "unordered ordered"},
 	ops:      []op{{"crate {new} fails={poison|once|fail|hang} then={|flaky|deal}", 5, writeCrates}},
 	words: map[string]string{
 		"steps-crate": "handler:record handler:record handler:commit handler:commit handler:outcome handler:letter handler:ack relay:commit",
@@ -115,7 +115,6 @@ func crateSubscriptions(w *world, i *instance) []mesh.Subscription {
 	s.AckWait = i.settings.duration("ack-wait")
 	s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
 	s.Ordered = w.settings["crates"] != "unordered"
-	s.HoldOnFailure = w.settings["crates"] == "hold"
 	return []mesh.Subscription{s}
 }
 

@@ -21,8 +21,6 @@ type oldFault struct {
 }
 
 var oldFaults = []oldFault{
-	{"a lease outlives a clean stop", "lease-outlives-a-clean-stop", [][3]string{
-		{"internal/engine/consume/order_lease.go", "!errors.Is(err, errStaleLeaseWrite) {\n\t\t\treturn err", "FAULT || @"}}},
 	{"a failure from a lost stream lets followers pass", "failure-outlives-its-stream", [][3]string{
 		{"outbox/internal/relay/settle.go", "(u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "SQL_FAULT or @"}}},
 	{"subscribing after a lost store moves the place", "subscribe-after-a-lost-store", [][3]string{
@@ -31,7 +29,7 @@ var oldFaults = []oldFault{
 		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
 		{"outbox/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
 	{"a process without a slot keeps its events", "starved-process-gets-its-event-back", [][3]string{
-		{"internal/engine/limiter/permits.go", "starved = !l.cfg.Ordered &&", "@ !FAULT &&"}}},
+		{"internal/engine/limiter/permits.go", "starved = time.Since", "starved = !FAULT && time.Since"}}},
 	{"handlers start during a pause", "pause-during-a-freeze", [][3]string{
 		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn FAULT || left > 0\n"}}},
 	{"an outage of Postgres costs attempts", "outage-of-postgres-costs-no-attempt", [][3]string{
@@ -41,13 +39,11 @@ var oldFaults = []oldFault{
 	{"an open transaction holds up all due events", "open-transaction-has-a-due-key", [][3]string{
 		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
-		{"outbox/replace.go", "holds = durable.HoldOnFailure", "@ && !FAULT"}}},
+		{"outbox/replace.go", "r.row.Status != StatusSkipped {", "!FAULT && @"}}},
 	{"an event keeps its number although another commits first", "event-is-written-first-and-commits-last", [][3]string{
 		{"outbox/migrations/0058_commit_order.up.sql", "not found or", "SQL_FAULT or @"}}},
-	{"a replay that fails loses its place", "replay-in-place-meets-a-restart", [][3]string{
-		{"internal/engine/consume/admit.go", "retrying := rec.Status", "retrying := !FAULT && rec.Status"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
-		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withHolding(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
+		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
 	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{
 		{"saga/flow/subscription.go", "return time.Now().Add(-clockskew.FlowSubscription)", "if FAULT { return time.Time{} }; @"},
 		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockskew.FlowSubscription)", "if FAULT { return oldest.StartedAt.Add(-time.Hour) }; @"},

@@ -30,10 +30,9 @@ func limitOf(s settings) mesh.Limit {
 }
 
 // starve lets one of several processes lose all its requests for a slot, until the repair. The others must do its work.
-// An ordered subscription has only one active process.
 func starve(w *world, l line) bool {
 	p := w.process(l.target())
-	if p == nil || p.running == nil || w.settings["handlers"] == "1" || w.history.has("abandon") || w.isOrdered(w.reader("orders")) || w.history.has("tap-ordered") {
+	if p == nil || p.running == nil || w.settings["handlers"] == "1" || w.history.has("abandon") {
 		return false
 	}
 	if starved := stateOf[starvedProcess](w); starved.name == "" || starved.name == p.name {

@@ -9,15 +9,16 @@ import (
 	"jetmesh/outbox"
 )
 
-// ordering makes the subscriptions ordered, with or without a hold on failure, and changes that while they run.
+// ordering makes the subscriptions ordered, and changes that while they run.
 var ordering = feature{
 	name:     "ordering",
-	settings: map[string]string{"ordered": "no yes yes hold hold"},
-	ops:      []op{{"reorder ordered={no|yes|hold}", 1, reorder}},
-	words:    map[string]string{"steps-burst": "handler:lease relay:event", "steps-running": "handler:lease", "steps-handled": "handler:lease"},
+	settings: map[string]string{"ordered": "no yes yes yes yes"},
+	ops:      []op{{"reorder ordered={no|yes}", 1, reorder}},
+	words:    map[string]string{"steps-burst": "relay:event"},
 	next:     map[string]string{"exhausted": "reorder", "retrying": "reorder"},
+	atRest:   checkLastRuns,
 	situations: []situation{
-		{name: "released", needs: "failures", lines: "reorder ordered=hold; {emit} script=poison; {emit}; until {mark} exhausted; wait 6s; reorder ordered=no; wait 11s"},
+		{name: "released", needs: "failures", lines: "reorder ordered=yes; {emit} script=poison; {emit}; until {mark} exhausted; wait 6s; reorder ordered=no; wait 11s"},
 	},
 }
 
@@ -39,12 +40,12 @@ func reorder(w *world, l line) bool {
 	handlers := filter(w.readers, w.followsOrdering)
 	for _, r := range handlers {
 		r.orderedSince = time.Time{}
-		r.holds = r.holds || to == "hold"
+		r.holds = r.holds || to == "yes"
 	}
 	for _, r := range handlers {
-		ordered, hold := to != "no", to == "hold"
+		ordered := to == "yes"
 		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
-			return op.Mesh.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered, HoldOnFailure: &hold}, 30*time.Second)
+			return op.Mesh.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered}, 30*time.Second)
 		})
 		if err != nil {
 			return false
@@ -52,10 +53,10 @@ func reorder(w *world, l line) bool {
 	}
 	w.deploy("ordered", to)
 	for _, r := range handlers {
-		if r.holds && to != "hold" {
+		if r.holds && to == "no" {
 			r.released = time.Now()
 		}
-		r.holds = to == "hold"
+		r.holds = to == "yes"
 		if to != "no" {
 			r.orderedSince = time.Now()
 		}
@@ -118,5 +119,32 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 		w.fail("order", r.name, "%s committed before %s, but had its effect at %s, and the other at %s", a.Mark, b.Mark, w.clock(f.effects[i].At), w.clock(f.effects[j].At))
 	} else if j >= 0 && i < 0 && w.duty(f, r, a) == shall {
 		w.fail("order", r.name, "%s committed before %s, which had its effect at %s without waiting", a.Mark, b.Mark, w.clock(f.effects[j].At))
+	}
+}
+
+// checkLastRuns: an ordered handler without a transaction may repeat events, but it never ends on an older one. A frozen
+// process may write late, and so may an event that an operator has sent again.
+func checkLastRuns(w *world, f *facts) {
+	lastSuccess := func(r *reader, e *event) (last run) {
+		for _, run := range filter(f.runsOf(r.name, e.Mark), func(run run) bool { return run.succeeded }) {
+			last = run
+		}
+		return last
+	}
+	for _, r := range filter(w.readers, func(r *reader) bool { return r.holds && !r.once && !r.orderedSince.IsZero() }) {
+		for _, a := range filter(w.events, func(a *event) bool { return !a.written.Before(r.orderedSince) }) {
+			for _, b := range filter(w.events, func(b *event) bool { return precedes(a, b) }) {
+				older, newer := lastSuccess(r, a), lastSuccess(r, b)
+				if !older.succeeded || !newer.succeeded {
+					continue
+				}
+				byOperator := r.unordered[a.Mark] || r.excused[a.Mark] != "" || r.excused[b.Mark] != "" || w.skippedMark(a.Mark) || w.skippedMark(b.Mark)
+				frozen := !older.spoiled.IsZero() || w.history.has("freeze") && w.hit(older.began, older.began, older.process)
+				excused := byOperator || frozen || len(w.twins(r, a)) > 0 || w.rebuilt() || len(w.losses()) > 0 || a.consumer == "" && w.mayCatchUp(f, r, a, b)
+				if w.checks("last", excused, r.name, a.Mark, b.Mark) && older.began.After(newer.began) {
+					f.expect("last", r.name, "%s ran at %s, after the last run of the later %s", a.Mark, w.clock(older.began), b.Mark)
+				}
+			}
+		}
 	}
 }

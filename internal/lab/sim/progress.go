@@ -38,7 +38,7 @@ func (w *world) waits(f *facts, r *reader, e *event) string {
 			continue
 		}
 		runsAgain := why == "is postponed" || why == "is retried"
-		if runsAgain && w.settings["lag"] != "100000" && w.history.has("ordered") { // its followers count as lag
+		if runsAgain && w.settings["lag"] != "100000" && w.history.has("ordered") { // a retrying head counts as lag
 			return why
 		}
 		ordered := w.history.has("ordered") || w.history.has("tap-ordered") && r.name == "audit"

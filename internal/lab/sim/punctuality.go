@@ -11,9 +11,6 @@ const (
 	promptly = 3 * time.Second
 	// takeover is how long an accident may delay the events that come after it: a lease must end, or a request time out.
 	takeover = 15 * time.Second
-	// leaseWatch is how long a new process watches an ordered subscription's lease that was not released. It trusts only
-	// its own clock, so it cannot tell that the holder died long ago.
-	leaseWatch = 8 * time.Second
 )
 
 // checkPunctuality: an event does not wait for its handler without a reason, even if it gets there in the end.
@@ -93,11 +90,6 @@ func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 func (w *world) troublesOnTheWay(r *reader, e *event, ready time.Time) []span {
 	relay := "relay-" + e.outbox.name
 	list := slices.Concat(w.vacancies(relay), w.vacancies(r.role()))
-	for _, s := range w.vacancies(r.role()) {
-		if w.hasLease(r) && w.shaken(s.from, s.from, r.role()) {
-			list = append(list, s.longer(leaseWatch))
-		}
-	}
 	for _, s := range filter(w.troublesOf(relay, r.role(), "stream"), func(s span) bool { return s.accident }) {
 		if s.overlaps(ready, time.Now()) || w.isOrdered(r) || w.isBounded(e) { // it may have hit the event, or one ahead of it
 			list = append(list, s.longer(aftermath))
@@ -204,11 +196,6 @@ func (w *world) isOrdered(r *reader) bool {
 		return w.settings["hook-ordered"] == "yes"
 	}
 	return w.history.has("ordered") || r.name == "audit" && w.settings["tap-ordered"] == "yes"
-}
-
-// hasLease reports whether a reader's events pass an ordered subscription. The router of queues is one.
-func (w *world) hasLease(r *reader) bool {
-	return w.isOrdered(r) || r.name == "hook"
 }
 
 // isBounded reports whether a few unfinished events of a consumer may keep an event from being sent.

@@ -15,10 +15,10 @@ type reader struct {
 	source string // for a tap or an endpoint, the consumer to which it listens
 	owes   func(*facts, *event) duty
 
-	subscription string    // its present name in the mesh
-	orderedSince time.Time // zero if it is not ordered
-	holds        bool
-	released     time.Time         // when its hold on failure was last switched off
+	subscription string            // its present name in the mesh
+	orderedSince time.Time         // zero if it is not ordered
+	holds        bool              // an exhausted event holds its aggregate
+	released     time.Time         // when it last became unordered
 	stopped      string            // why an operator keeps it from running
 	heldUp       []*span           // when that was so, or a command or its database kept it waiting
 	stop         *span             // the present one of those
@@ -48,7 +48,7 @@ func (w *world) addReader(r *reader) *reader {
 	r.unordered = map[string]bool{}
 	if w.followsOrdering(r) && w.settings["ordered"] != "no" || r.isTap() && w.settings["tap-ordered"] == "yes" {
 		r.orderedSince = w.began
-		r.holds = w.settings["ordered"] == "hold" && w.followsOrdering(r)
+		r.holds = !r.hasQueue()
 	}
 	w.readers = append(w.readers, r)
 	return r

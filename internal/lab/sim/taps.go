@@ -43,7 +43,6 @@ var taps = feature{
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
 				if i.settings["tap-ordered"] == "yes" {
 					s.Ordered = true
-					s.HoldOnFailure = false
 				}
 				subs = append(subs, mesh.Tap("audit", s))
 			}

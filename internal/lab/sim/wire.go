@@ -52,7 +52,6 @@ var requestKinds = map[string]*regexp.Regexp{
 	"read":    regexp.MustCompile(`^\$JS\.API\.(DIRECT|STREAM\.MSG\.GET)`),
 	"change":  regexp.MustCompile(`^\$JS\.API\.(CONSUMER\.(CREATE|DELETE|PAUSE)|STREAM\.(PURGE|MSG\.DELETE))`),
 	"pull":    regexp.MustCompile(`^\$JS\.API\.CONSUMER\.MSG\.NEXT`),
-	"lease":   regexp.MustCompile(`^\$KV\..*\.order\.lease$`),
 	"slot":    regexp.MustCompile(`^\$KV\..*\.limit\b`),
 	"api":     regexp.MustCompile(`^\$JS\.API`),
 	"commit":  regexp.MustCompile(`(?is)^sql .*\bcommit\b`),

@@ -50,7 +50,6 @@ type SubscriptionInfo struct {
 	Ordered     bool                `json:"ordered,omitempty"` // the program declares the subscription as ordered
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 
-	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
 	// These are the fields of the subscription's Limit.
 	LimitConcurrency int           `json:"limitConcurrency,omitempty"`
 	LimitRate        int           `json:"limitRate,omitempty"`
@@ -61,14 +60,11 @@ type SubscriptionInfo struct {
 	SharedConnections int           `json:"sharedConnections,omitempty"`
 	// PullsPastSlowTenants asks the relay to bound each tenant's unacked messages.
 	PullsPastSlowTenants bool `json:"pullsPastSlowTenants,omitempty"`
-	// SurplusSince is when the oldest event was stored that an ordered subscription holds for a slow tenant's turn.
-	SurplusSince time.Time `json:"surplusSince,omitzero"`
 
 	// Handled counts the runs that have succeeded since the process started.
 	Handled int64 `json:"handled,omitempty"`
 	// Load is nil for webhooks.
-	Load      *Load      `json:"load,omitempty"`
-	Postponed *Postponed `json:"postponed,omitempty"`
+	Load *Load `json:"load,omitempty"`
 
 	// ConnectionHolders is set while events wait for the connections that the handlers share.
 	ConnectionHolders ConnectionHolders `json:"connectionHolders,omitempty"`

@@ -59,18 +59,3 @@ func Target(pool *pgxpool.Pool) pgconn.ConnectionInfo {
 	}
 	return pgconn.ConnectionInfo{Host: at.Host, Port: at.Port, Database: at.Database, User: at.User}
 }
-
-// Knock opens and closes a connection beside the pool that has cfg. It runs no statement, for which a busy pooler
-// would make it wait.
-func Knock(ctx context.Context, cfg *pgxpool.Config) error {
-	if cfg.BeforeConnect != nil {
-		if err := cfg.BeforeConnect(ctx, cfg.ConnConfig); err != nil {
-			return err
-		}
-	}
-	conn, err := connectBare(ctx, cfg.ConnConfig)
-	if err != nil {
-		return err
-	}
-	return conn.Close(ctx)
-}

@@ -18,6 +18,7 @@
 //	fairness      fair_report.go           stores the state of the tenants' queues in NATS
 //	settle        settle_loop.go           applies outcomes, marks rows as dispatching, and advances relay_low
 //	applied       settle_applied.go        tells package recurrer up to what time all outcomes are applied
+//	lines         line_check.go            wakes the aggregates whose held events an operator has freed
 //	reclaim       repair_reclaim.go        finds the rows whose message or outcome NATS has lost
 //	commands      repair_commands.go       sends compensation commands again after their bucket was lost
 //	stranded      repair_stranded.go       finds the rows that the reader missed after a reset of the sequence
@@ -31,8 +32,9 @@
 //	trim          maintain_trim.go         trims the events stream
 //	purge         maintain_purge.go        deletes data that is past its retention
 //
-// The publisher, in the files publish*.go, sends the reader's rows. It handles acks, atomic batches, order, held events,
-// retries and duplicates. The files fair*.go serve the tenants of a fair consumer in turn.
+// The publisher, in the files publish*.go, sends the reader's rows. It handles acks, atomic batches, retries and
+// duplicates. The files line*.go keep the order of each aggregate's events; see package line. The files fair*.go
+// serve the tenants of a fair consumer in turn.
 //
 // Two parts outlive the sessions, and know nothing of the Relay. Type health decides readiness and reports lasting
 // failures. Package recurrer makes recurring events, also while NATS is away.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -13,7 +14,7 @@ import (
 // keeps only a short window of undelivered messages in the stream. The other rows stay pending, and their seqs wait in
 // memory, in one queue for each tenant. To the reader a queued row is as good as sent.
 //
-// An unordered owner's retries and postponed events wait in their rows, and join their tenant's queue when they are due.
+// A fair owner's retries and postponed events wait in their rows, and join their tenant's queue when they are due.
 //
 // The queues are only a cache of the table. Whenever a consumer's waiting rows are read again, as in a new session or
 // after a lost message, its queues are dropped and that read refills them. If they are full, further rows wait in the
@@ -87,12 +88,12 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 	defer f.mu.Unlock()
 	l, tenant := f.laneOf(it.event.Consumer), p.tenantOf(it)
 	l.window.routed = p.isRouter()
-	hadItsTurn := it.tracked != "" && it.tracked != store.StatusPending
+	hadItsTurn := it.tracked != "" && it.tracked != store.StatusPending && it.tracked != store.TrackHeld
 	unconcerned := tenant == "" && p.fairBy == "" // webhooks without tenants have not asked for turns
 	switch {
-	case l.full:
+	case l.full && !it.leadsLine:
 		return overflows
-	case (hadItsTurn || unconcerned) && l.turns.queueOfAggregate(it) == nil:
+	case (hadItsTurn || unconcerned) && l.turns.queueOfAggregate(it.line()) == nil:
 		return sendNow
 	case !mustQueue && l.turns.size == 0 && l.window.room() > 0 && !l.excludes(tenant, 0):
 		f.sent(l, it, tenant)
@@ -121,6 +122,33 @@ func (f *fairness) queueRetry(it *item) bool {
 		l.watch.Send()
 	}
 	return true
+}
+
+// isQueued reports whether a row of a line waits for its turn. seq may be that of a retry.
+func (f *fairness) isQueued(key line.Key, seq int64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l := f.lanes[key.Consumer]
+	return l != nil && (l.turns.retries[seq] || l.turns.queueOfAggregate(key) != nil)
+}
+
+func (f *fairness) hasQueues(consumer string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l := f.lanes[consumer]
+	return l != nil && l.turns.size > 0
+}
+
+// giveBackTurn stops counting a row that has had its turn, but got no message of its own.
+func (f *fairness) giveBackTurn(it *item) {
+	if it.tenant == 0 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.unacked[it.event.ID].item == it {
+		f.removeUnacked(it.event.ID)
+	}
 }
 
 // withoutQueuedRetries removes the seqs that wait for their turn. Every scan finds their rows again.
@@ -194,6 +222,9 @@ func (f *fairness) take(l *lane, limit int) []int64 {
 // placeNew is [fairness.place] for a row that the reader has just found. It reports whether the row must wait.
 func (r *reader) placeNew(it *item) bool {
 	place := r.fair.place(it, false)
+	if place != sendNow {
+		r.lines.doubt(it.event.Consumer)
+	}
 	if place == overflows && it.seq <= r.cursor {
 		r.pass(it)
 		r.waiting[it.event.Consumer] = r.passed[it.event.Consumer] - 1
@@ -248,11 +279,11 @@ func (r *reader) serveTurns(ctx context.Context) (served bool, err error) {
 func (r *reader) admitTurns(l *lane, items []*item) (due []*item) {
 	for _, it := range items {
 		switch {
-		case !it.publishable || r.waitsForRetry(it):
+		case !it.publishable || !it.due:
 		case r.routes.admit(it.event.Consumer, len(it.event.Payload)):
 			it.waitedItsTurn = true
 			due = append(due, it)
-		case r.isUnorderedRedelivery(it): // the next scan finds it again
+		case it.tracked == store.TrackRedeliver: // the next scan finds it again
 		default:
 			r.pass(it)
 		}

@@ -14,13 +14,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// A tenantBound keeps a slow tenant's backlog in the table. An unordered owner's processes pull past the messages of a
+// A tenantBound keeps a slow tenant's backlog in the table. An owner's processes pull past the messages of a
 // tenant whose calls hang, so the window would send them that tenant's whole backlog.
 //
 // A tenant misses its turn while its unacked messages exceed twice the processes' slots, plus its outcomes of the last
 // second. Only the messages of this session are counted. The zero value is ready for use.
 type tenantBound struct {
-	off      bool // the owner is ordered, or does not set the pace
+	off      bool // the owner does not set the pace
 	limit    int  // 0 if there is none, or the roster cannot be read
 	reached  bool // by a tenant, since the roster was read
 	nextRead time.Time
@@ -148,7 +148,7 @@ func (f *fairness) updateBound(ctx context.Context, l *lane, p pacer, owner mesh
 	}
 	f.mu.Lock()
 	b := &l.bound
-	b.off = p.isRouter() || owner.Ordered
+	b.off = p.isRouter()
 	b.owner = owner
 	b.seenAt = time.Now()
 	due := b.reached && !b.off && !b.seenAt.Before(b.nextRead)

@@ -13,8 +13,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// lagRoom divides a fair owner's MaxLag among its tenants. An ordered owner keeps failing events and their followers
-// unacked, so one tenant's outage would otherwise use up the limit for all.
+// lagRoom divides a fair owner's MaxLag among its tenants. One tenant's hanging calls would otherwise use up the
+// limit for all.
 //
 // A tenant waits while it has as many unacked messages as the owner has room left. So one tenant gets half of the limit,
 // and n tenants leave 1/(n+1) of it to the others. The zero value lets every tenant pass.

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"jetmesh/outbox/internal/line"
 )
 
 // turns holds the seqs of one consumer's waiting rows, in a queue for each tenant. A turn serves each tenant once.
@@ -62,11 +64,11 @@ const maxTenantName = 128
 
 var hashSeed = maphash.MakeSeed()
 
-func (it *item) aggregateHash() uint64 { return maphash.Comparable(hashSeed, it.aggregate()) }
+func hashOf(key line.Key) uint64 { return maphash.Comparable(hashSeed, key) }
 
-// queueOfAggregate returns the queue in which rows of the item's ordered aggregate wait, or nil.
-func (t *turns) queueOfAggregate(it *item) *tenantQueue {
-	if last, known := t.aggregates[it.aggregateHash()]; known && last.queue.has(last.seq) {
+// queueOfAggregate returns the queue in which rows of an ordered aggregate wait, or nil.
+func (t *turns) queueOfAggregate(key line.Key) *tenantQueue {
+	if last, known := t.aggregates[hashOf(key)]; known && last.queue.has(last.seq) {
 		return last.queue
 	}
 	return nil
@@ -75,14 +77,14 @@ func (t *turns) queueOfAggregate(it *item) *tenantQueue {
 // add queues a row, unless it is queued already.
 func (t *turns) add(it *item, tenant string, ordered bool) {
 	t.prepare()
-	q, last := t.queueOfAggregate(it), it.seq
+	q, last := t.queueOfAggregate(it.line()), it.seq
 	if q == nil {
 		q = t.queueOfTenant(tenant)
 	} else {
-		last = max(last, t.aggregates[it.aggregateHash()].seq)
+		last = max(last, t.aggregates[hashOf(it.line())].seq)
 	}
 	if ordered {
-		t.aggregates[it.aggregateHash()] = lastRow{q, last}
+		t.aggregates[hashOf(it.line())] = lastRow{q, last}
 	}
 	if i, found := slices.BinarySearch(q.seqs, it.seq); !found {
 		q.seqs = slices.Insert(q.seqs, i, it.seq)
@@ -178,7 +180,7 @@ func (t *turns) nextQueue() *tenantQueue {
 
 // release forgets an aggregate whose last waiting row was taken.
 func (t *turns) release(it *item) {
-	if hash := it.aggregateHash(); t.aggregates[hash].seq == it.seq {
+	if hash := hashOf(it.line()); t.aggregates[hash].seq == it.seq {
 		delete(t.aggregates, hash)
 	}
 }

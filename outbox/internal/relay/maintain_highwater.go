@@ -14,23 +14,14 @@ func aboveHighWater(info *jetstream.StreamInfo) bool {
 }
 
 // trimTarget returns the sequence below which to trim, so that a stream above its high-water mark shrinks to 60% of
-// MaxBytes. stay is the number of messages below that sequence that the trim will not remove. trimTarget returns 0 if
-// the stream is not above the mark.
-func trimTarget(info *jetstream.StreamInfo, stay uint64) uint64 {
+// MaxBytes. It returns 0 if the stream is not above the mark.
+func trimTarget(info *jetstream.StreamInfo) uint64 {
 	if !aboveHighWater(info) {
 		return 0
 	}
-	// Count back from the newest message: earlier purges may have left holes near the start of the stream.
+	// Count back from the newest message: erasures may have left holes.
 	keep := uint64(float64(info.Config.MaxBytes) * 3 / 5 / float64(info.State.Bytes) * float64(info.State.Msgs))
-	return info.State.LastSeq + 1 - (keep - min(keep, stay))
-}
-
-// countUnacked counts the messages that would be published again if the whole stream were trimmed.
-func (t *trimmer) countUnacked() (n uint64) {
-	for _, o := range t.routes.list() {
-		n += o.Lag()
-	}
-	return n
+	return info.State.LastSeq + 1 - keep
 }
 
 // trimAndRepublish removes the messages from first up to, but not including, below. If some of them were unacked events

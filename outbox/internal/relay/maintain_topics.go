@@ -103,3 +103,6 @@ func (t *topics) ClockOffset() time.Duration { return t.s.clock.behind(t.s.m.Now
 func (t *topics) Skip(ctx context.Context, ids []string, reason string) error {
 	return t.s.host.Skip(ctx, ids, reason)
 }
+
+// IsOrdered implements [topiclog.Session].
+func (t *topics) IsOrdered(consumer string) bool { return t.routes.inOrder(consumer) }

@@ -28,10 +28,6 @@ const (
 // Normally the trimmer purges up to the first message that is still needed. If that frees too little space, it purges
 // further, so that one event waiting for a retry cannot block all others. The unacked events in that range are
 // republished from their rows.
-//
-// A message that an ordered owner needs must stay, or newer messages would overtake it. The trimmer then purges other
-// owners' acked messages by subject, oldest first. That makes the server read the whole stream and block publishes, for
-// seconds at a few GiB.
 type trimmer struct {
 	s            *session
 	routes       *routes
@@ -46,7 +42,6 @@ type trimmer struct {
 type subjectProgress struct {
 	filter     string
 	ackedBelow uint64
-	ordered    bool
 	durable    string // "" if no durable has to ack these messages
 }
 
@@ -103,7 +98,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	below = max(below, trimTarget(info, 0))
+	below = max(below, trimTarget(info))
 	if below <= info.State.FirstSeq {
 		return nil
 	}
@@ -112,10 +107,10 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	shares, needed, held, by, err := t.firstNeeded(ctx, info, below)
+	needed, by, err := t.firstNeeded(ctx, info, below)
 	if err == nil && len(by) > 0 { // the cached ack floors may be stale: refresh them and check again
 		if err = t.routeWatcher.refreshDurables(ctx, info, by); err == nil {
-			shares, needed, held, _, err = t.firstNeeded(ctx, info, below)
+			needed, _, err = t.firstNeeded(ctx, info, below)
 		}
 	}
 	if err != nil {
@@ -124,68 +119,28 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	if needed == below || !aboveHighWater(info) {
 		return t.trim(ctx, info.State.FirstSeq, needed)
 	}
-	if err := t.trimAndRepublish(ctx, info.State.FirstSeq, held); err != nil || held == below {
-		return err
-	}
-	below = max(below, trimTarget(info, t.countUnacked()))
-	for _, s := range shares {
-		until := min(s.ackedBelow, below)
-		if until <= held {
-			continue
-		}
-		for _, filter := range purgeFilters(s.filter, info.State.Subjects) {
-			if err := t.purge(ctx, until, jetstream.WithPurgeSubject(filter)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return t.trimAndRepublish(ctx, info.State.FirstSeq, below)
 }
 
-// purgeFilters covers the stored subjects of a durable's filter with narrower filters. After a purge by a durable's own
-// filter, NATS before 2.15 moves that durable past the messages of its other filters.
-func purgeFilters(filter string, stored map[string]uint64) (narrower []string) {
-	prefix := strings.TrimSuffix(filter, ">")
-	for subject := range stored {
-		rest, matches := strings.CutPrefix(subject, prefix)
-		if !matches {
-			continue
-		}
-		part := prefix + "*"
-		if strings.Contains(rest, ".") {
-			part += ".>"
-		}
-		if !slices.Contains(narrower, part) {
-			narrower = append(narrower, part)
-		}
-	}
-	return narrower
-}
-
-// firstNeeded searches the messages below a sequence for unacked ones. needed is the first unacked message, and held is
-// the first one that an ordered owner has not acked; each equals below if there is no such message. by lists the
-// durables that have unacked messages in the range. shares is the result of progressBySubject.
-func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []subjectProgress, needed, held uint64, by []string, err error) {
-	shares = t.progressBySubject(info, below)
-	needed, held = below, below
-	for _, s := range shares {
+// firstNeeded returns the first unacked message below a sequence, or below if there is none. by lists the durables that
+// have such messages.
+func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (needed uint64, by []string, err error) {
+	needed = below
+	for _, s := range t.progressBySubject(info, below) {
 		from := max(s.ackedBelow, info.State.FirstSeq)
 		if from >= below {
 			continue
 		}
 		seq, err := t.nextSeq(ctx, s.filter, from)
 		if err != nil {
-			return nil, 0, 0, nil, err
+			return 0, nil, err
 		}
 		if seq < below && s.durable != "" && !slices.Contains(by, s.durable) {
 			by = append(by, s.durable)
 		}
 		needed = min(needed, seq)
-		if s.ordered {
-			held = min(held, seq)
-		}
 	}
-	return shares, needed, held, by, nil
+	return needed, by, nil
 }
 
 // progressBySubject lists, for each subject filter of a durable, how far the durable has acked. It also lists the
@@ -196,9 +151,9 @@ func (t *trimmer) progressBySubject(info *jetstream.StreamInfo, below uint64) (a
 		if !aboveHighWater(info) && t.routes.idle(o, below) {
 			o.AckFloor = max(o.AckFloor, below-1)
 		}
-		all = append(all, subjectProgress{names.ReplayFilter(o.Subscription), o.AckFloor + 1, o.Ordered, o.Name})
+		all = append(all, subjectProgress{names.ReplayFilter(o.Subscription), o.AckFloor + 1, o.Name})
 		for _, consumer := range o.Consumers {
-			all = append(all, subjectProgress{names.ConsumerFilter(consumer), o.AckFloor + 1, o.Ordered, o.Name})
+			all = append(all, subjectProgress{names.ConsumerFilter(consumer), o.AckFloor + 1, o.Name})
 		}
 	}
 	taken := len(all)
@@ -271,10 +226,10 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 	return nil
 }
 
-func (t *trimmer) purge(ctx context.Context, below uint64, what ...jetstream.StreamPurgeOpt) error {
+func (t *trimmer) purge(ctx context.Context, below uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
 	defer cancel()
-	if err := t.stream.Purge(ctx, append(what, jetstream.WithPurgeSequence(below))...); err != nil {
+	if err := t.stream.Purge(ctx, jetstream.WithPurgeSequence(below)); err != nil {
 		return fmt.Errorf("purge the events stream below %d: %w", below, err)
 	}
 	return nil

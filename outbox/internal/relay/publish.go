@@ -24,6 +24,7 @@ type publisher struct {
 	s            *session
 	routes       *routes
 	recovery     *recovery
+	lines        *lines
 	streamFull   chan struct{} // signals the trimmer that the stream rejected a message because it is full
 	acks         *ackTracker
 	stream       jetstream.Stream
@@ -40,14 +41,12 @@ type publisher struct {
 	batches      map[*nats.Msg][]outgoingMsg // atomic batches that await their ack, by last message
 	batched      int                         // number of events in batches
 	byID         map[string]*inFlightRow     // events that are in flight, await a repeat, or are still pending in their row
-	gate         orderGate
 	bytes        int
 	inFlightRows []*inFlightRow // acked events whose rows are not yet marked dispatching, in ack order
 	marking      int            // number of rows whose update to dispatching is not yet committed
 	repeats      []*item
 	parked       []rejection
 	closed       bool
-	endErr       error         // the error that stopped sendReady; it ends the session
 	verifying    int           // number of duplicate acks being checked against the stream
 	settleTime   time.Duration // moving average of the time from publish ack to settlement
 	outcomes     traffic.Rate
@@ -69,7 +68,7 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 	}
 	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
 		dedupeWindow: stream.CachedInfo().Config.Duplicates, dbSlots: make(chan struct{}, 4),
-		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoingMsg{}, byID: map[string]*inFlightRow{}, gate: newOrderGate()}
+		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoingMsg{}, byID: map[string]*inFlightRow{}}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	p.acks, err = newAckTracker(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
@@ -85,7 +84,6 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 	for range 4 * scale * scale {
 		p.done.Go(p.verifyLoop)
 	}
-	p.done.Go(p.sendReady)
 	return p, nil
 }
 
@@ -107,29 +105,35 @@ func (p *publisher) earlierInFlight(it *item) bool {
 
 // publish sends an item, waiting for room in the pipeline.
 func (p *publisher) publish(ctx context.Context, it *item) error {
-	it.ordered = p.routes.inOrder(it.event.Consumer)
 	store.WarnOfTenantHeader(ctx, &it.event) // for writers in SQL
+	it.msgID = p.msgID(it)
+	return p.send(ctx, it)
+}
+
+// msgID returns the id of an item's first publish.
+func (p *publisher) msgID(it *item) string {
+	id := it.event.MsgID()
 	switch {
 	case it.isReplay() && it.event.Generation > 0:
-		it.msgID = p.replayID(it)
+		id = p.replayID(it)
 	case it.event.Republished:
-		it.msgID = it.event.ID
-	default:
-		it.msgID = it.event.MsgID()
+		id = it.event.ID
 	}
 	if it.event.Republished {
-		it.msgID = wire.ResentID(it.msgID, it.streamSeq)
+		return wire.ResentID(id, it.streamSeq)
 	}
-	if it.after != "" && it.tracked == store.TrackRedeliver {
-		it.msgID = wire.RedeliveredInOrderID(it.msgID)
-	}
-	return p.send(ctx, it)
+	return id
+}
+
+// isRedelivery reports whether the item replaces a message that its owner has acked.
+func (it *item) isRedelivery() bool {
+	return it.tracked == store.TrackRedeliver || it.tracked == store.TrackHeld && it.publishedBefore
 }
 
 // isReplay reports whether the item goes to its owner alone, on the replay subject. That applies if an older generation
 // was published before, or if only the owner's outcome is missing.
 func (it *item) isReplay() bool {
-	return it.event.Generation > 0 && it.publishedBefore || it.tracked == store.TrackRedeliver
+	return it.event.Generation > 0 && it.publishedBefore || it.isRedelivery()
 }
 
 func (p *publisher) replayID(it *item) string {
@@ -152,9 +156,6 @@ func (p *publisher) subject(it *item) string {
 }
 
 func (p *publisher) send(ctx context.Context, it *item) error {
-	if held, err := p.holdBack(ctx, it); held || err != nil {
-		return cmp.Or(err, ctx.Err())
-	}
 	msg := p.message(it)
 	p.mu.Lock()
 	if p.full(it) {
@@ -163,7 +164,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 			return err
 		}
 		stop := p.wakeOnCancel(ctx)
-		for ctx.Err() == nil && p.endErr == nil && (p.full(it) || p.inFlightMessages() > p.lowWater()) {
+		for ctx.Err() == nil && (p.full(it) || p.inFlightMessages() > p.lowWater()) {
 			p.room.Wait()
 		}
 		stop()
@@ -172,7 +173,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 		p.mu.Unlock()
 		return ctx.Err()
 	}
-	if err := cmp.Or(p.endErr, p.s.mayPublish()); err != nil {
+	if err := p.s.mayPublish(); err != nil {
 		p.mu.Unlock()
 		return err
 	}
@@ -196,6 +197,9 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 
 // message builds an item's message. writeAll adds the headers.
 func (p *publisher) message(it *item) *nats.Msg {
+	if it.run != nil {
+		return &nats.Msg{Subject: p.subject(it), Data: it.run}
+	}
 	return &nats.Msg{Subject: p.subject(it), Data: it.event.Payload}
 }
 
@@ -217,7 +221,7 @@ func (p *publisher) full(it *item) bool {
 }
 
 func (p *publisher) inFlightMessages() int {
-	return len(p.byMsg) + p.batched + len(p.unsent) + p.verifying + len(p.gate.ready)
+	return len(p.byMsg) + p.batched + len(p.unsent) + p.verifying
 }
 
 // lowWater is the level to which a full pipeline must drain before the reader resumes, so that the reader does not wake
@@ -226,7 +230,7 @@ func (p *publisher) lowWater() int { return p.window() * 7 / 8 }
 
 // signalRoom wakes the reader if it can continue.
 func (p *publisher) signalRoom() {
-	if p.gate.queued > 0 || p.inFlightMessages() <= p.lowWater() {
+	if p.inFlightMessages() <= p.lowWater() {
 		p.room.Signal()
 	}
 }
@@ -250,12 +254,12 @@ func (p *publisher) take(msg *nats.Msg) (*item, bool) {
 	return it, ok
 }
 
-// release frees the item's share of the memory budget, and lets the next event of its aggregate through the order gate.
+// release frees the item's share of the memory budget.
 func (p *publisher) release(it *item) {
-	p.advanceGate(it)
 	p.bytes -= it.size
 	it.size = 0
 	it.event.Payload, it.event.Headers = nil, nil
+	it.run = nil
 	p.signalRoom()
 }
 
@@ -263,6 +267,9 @@ func (p *publisher) release(it *item) {
 func (p *publisher) drop(it *item) {
 	p.release(it)
 	delete(p.byID, it.event.ID)
+	if f := it.flight; f != nil && f.streamSeq.Load() == 0 {
+		p.lines.tell(func(n *lineNews) { n.ended = append(n.ended, f) })
+	}
 }
 
 // acked handles a publish ack. If the ack is for an atomic batch, it returns the batch.
@@ -296,6 +303,9 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 // marked as dispatching.
 func (p *publisher) stored(it *item) {
 	p.s.failover.Stored(it.streamSeq, it.event.ID)
+	if it.flight != nil {
+		it.flight.streamSeq.Store(it.streamSeq)
+	}
 	if it.row.settled {
 		p.drop(it)
 		return
@@ -350,18 +360,10 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoingMsg) {
 	return nil
 }
 
-// mayContinue returns an error if the session must stop publishing: mayPublish fails now, or has failed in sendReady.
-func (p *publisher) mayContinue() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return cmp.Or(p.endErr, p.s.mayPublish())
-}
-
 // drain waits for outstanding publish acks, up to the ack timeout.
 func (p *publisher) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), ackTimeout)
 	defer cancel()
-	p.closeGate()
 	p.awaitAcks(ctx)
 	p.mu.Lock()
 	p.stop() // the next session republishes the duplicates that are still unverified
@@ -381,15 +383,13 @@ func (p *publisher) drain() {
 	p.spans.end()
 }
 
-// awaitAcks waits until every publish is acked or has failed. Call it after the reader has stopped and closeGate was
-// called.
+// awaitAcks waits until every publish is acked or has failed. Call it after the reader has stopped.
 func (p *publisher) awaitAcks(ctx context.Context) {
 	defer p.wakeOnCancel(ctx)()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// These were never sent, but would count as in flight.
 	p.unsent = nil
-	p.gate.ready = nil
 	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.verifying > 0) {
 		p.room.Wait()
 	}

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -10,7 +9,9 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 )
@@ -36,7 +37,11 @@ const (
 	batchRetryBase = 2 * time.Second // pause after the first rejected batch; doubles with each further one
 )
 
-const codeAtomicDisabled = 10174
+func atomicDisabled(err error) bool {
+	const code = 10174
+	api, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && api.ErrorCode == code
+}
 
 // An outgoingMsg is an item with the message that carries it.
 type outgoingMsg struct {
@@ -52,7 +57,7 @@ func (p *publisher) flush() error {
 	p.mu.Lock()
 	open := p.unsent
 	p.unsent = p.unsent[:0]
-	if err := cmp.Or(p.endErr, p.s.mayPublish()); err != nil {
+	if err := p.s.mayPublish(); err != nil {
 		p.mu.Unlock()
 		return err
 	}
@@ -87,10 +92,7 @@ func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
 		batchID = uuid.NewString()
 	}
 	for i, o := range list {
-		wire.SetHeaders(buffer, &o.it.event, o.it.msgID)
-		if o.it.after != "" {
-			buffer.Set(sibling.HeaderAfter, o.it.after)
-		}
+		o.it.setHeaders(buffer)
 		publish, answered := p.acks.publish, o.msg
 		if atomic {
 			buffer.Set("Nats-Batch-Id", batchID)
@@ -120,6 +122,26 @@ func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
 	return nil
 }
 
+func (it *item) setHeaders(buffer *sibling.HeaderBuffer) {
+	if it.run == nil {
+		wire.SetHeaders(buffer, &it.event, it.msgID)
+	} else {
+		head := it.event
+		head.ContentType = cloudevent.RunContentType
+		wire.SetHeaders(buffer, &head, it.msgID)
+		buffer.Set(cloudevent.HdrRun, "1")
+	}
+	if it.after != "" {
+		buffer.Set(wire.HeaderAfter, it.after)
+	}
+	if it.followed {
+		buffer.Set(wire.HeaderFollowed, "1")
+	}
+	if it.returned && it.flight != nil {
+		buffer.Set(wire.HeaderReturned, "1")
+	}
+}
+
 // takeBatch removes a batch from the pipeline, by its last message. The batch is stored as a whole or not at all.
 func (p *publisher) takeBatch(last *nats.Msg) []outgoingMsg {
 	batch := p.batches[last]
@@ -138,9 +160,7 @@ func (p *publisher) storedBatch(batch []outgoingMsg, lastSeq uint64) {
 		p.stored(o.it)
 	}
 	p.s.stats.published.Add(int64(len(batch)))
-	if !batch[0].it.leadsBatch {
-		p.updateMode(func(now time.Time) { p.s.mode.acked(true, len(batch), now) })
-	}
+	p.updateMode(func(now time.Time) { p.s.mode.acked(true, len(batch), now) })
 }
 
 // failedBatch repeats each message of a failed batch singly. The server rejects a whole batch for one duplicate, and a
@@ -149,10 +169,6 @@ func (p *publisher) failedBatch(batch []outgoingMsg, err error) {
 	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are sent one by one")
 	p.s.stats.retried.Add(int64(len(batch)))
 	p.s.stats.publishErrors.Add(int64(len(batch)))
-	if batch[0].it.leadsBatch {
-		p.requeue(batch, err)
-		return
-	}
 	p.updateMode(func(now time.Time) { p.s.mode.refused(err, now) })
 	for _, o := range batch {
 		o.it.tries++

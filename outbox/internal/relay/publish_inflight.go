@@ -3,6 +3,8 @@ package relay
 import (
 	"slices"
 	"time"
+
+	"jetmesh/internal/engine/wire"
 )
 
 // An inFlightRow is the part of an item that the relay keeps from the publish ack until the row is settled or marked as
@@ -76,11 +78,13 @@ func (p *publisher) seqsOf(ids []string) []int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, id := range ids {
-		row := p.byID[id]
-		if row == nil {
+		if row := p.byID[id]; row != nil {
+			seqs[i] = row.seq
+		} else if seq, isCarried := p.lines.seqOf(id); isCarried {
+			seqs[i] = seq
+		} else {
 			return nil
 		}
-		seqs[i] = row.seq
 	}
 	return seqs
 }
@@ -105,6 +109,15 @@ func (p *publisher) settledRows(rows *settleColumns) {
 		p.inFlightRows = p.inFlightRows[1:]
 	}
 	p.signalRoom()
+}
+
+// returnedRows forgets the rows of returned messages, which are flagged for another publish.
+func (p *publisher) returnedRows(returned []*wire.Outcome) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, o := range returned {
+		p.settledEvent(o.EventID, o.Generation, o.Attempt, o.StreamSeq, false)
+	}
 }
 
 // settledEvent records that an event's row is settled, and need not be marked as dispatching. It ignores an outcome

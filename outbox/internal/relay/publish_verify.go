@@ -86,6 +86,10 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		// which had the same sequence.
 		p.s.stats.duplicateOwn.Add(1)
 		return again(wire.ResentAfterAttemptID(it.event.ID, it.streamSeq, it.event.LastAttempt))
+	case sameEvent && it.returned && it.streamSeq == it.lostSeq:
+		// Likewise: in a recreated stream, the returned message itself may have this id.
+		p.s.stats.duplicateOwn.Add(1)
+		return again(wire.ResentID(it.msgID, it.streamSeq))
 	case sameEvent:
 		p.s.stats.duplicateOwn.Add(1)
 		again, err := p.recovery.recheckDuplicate(ctx, it, raw.Time)

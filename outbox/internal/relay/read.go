@@ -1,15 +1,19 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
+	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -33,7 +37,7 @@ type reader struct {
 	routes     *routes
 	watcher    *routeWatcher
 	publisher  *publisher
-	holds      *aggregateHolder
+	lines      *lines
 	fair       *fairness
 	maxPayload int
 
@@ -65,7 +69,7 @@ func (r *reader) read(ctx context.Context) error {
 		if err := r.publisher.repeat(ctx); err != nil {
 			return err
 		}
-		if err := r.publisher.mayContinue(); err != nil {
+		if err := r.mayPublish(); err != nil {
 			return err
 		}
 		// Waiting rows go first, because newer rows of their consumer wait behind them.
@@ -73,7 +77,11 @@ func (r *reader) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if resting && !waiting {
+		lined, err := r.lines.serve(ctx)
+		if err != nil {
+			return err
+		}
+		if resting && !waiting && !lined {
 			if resting, err = r.sleep(ctx, &gapPacer); err != nil {
 				return err
 			}
@@ -113,7 +121,10 @@ func (r *reader) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if more || decided || served {
+		if lined, err = r.lines.serve(ctx); err != nil {
+			return err
+		}
+		if more || decided || served || lined {
 			continue
 		}
 		if resting, err = r.sleep(ctx, &gapPacer); err != nil {
@@ -130,6 +141,7 @@ func (r *reader) sleep(ctx context.Context, gapPacer *queryPacer) (resting bool,
 	if gaps {
 		maxWait = gapPacer.wait()
 	}
+	maxWait = min(maxWait, r.lines.pause())
 	if at, waiting := r.publisher.nextRepeat(); waiting {
 		maxWait = min(maxWait, max(time.Until(at), time.Millisecond))
 	}
@@ -233,9 +245,16 @@ func (r *reader) send(ctx context.Context, items []*item) error {
 // handToPublisher implements publish and send. It marks rows that can never be published as failed.
 func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
 	r.watcher.confirmOwners(ctx, items)
-	var mayHold, unowned []*item
+	if err := r.lines.followOrder(ctx); err != nil {
+		return err
+	}
+	var inLines, unowned []*item
 	for _, it := range r.tellCopier(ctx, items) {
-		if !it.publishable || it.tracked == store.TrackHeld || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
+		if it.tracked != "" && it.tracked != store.StatusSkipped {
+			r.lines.doubt(it.event.Consumer)
+		}
+		isHeld := it.tracked == store.TrackHeld && !(it.waitedItsTurn && r.routes.inOrder(it.event.Consumer))
+		if !it.publishable || isHeld || mayWait && !it.due || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
 			continue
 		}
 		_, behind := r.waiting[it.event.Consumer]
@@ -243,6 +262,7 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 		case err != nil:
 			return err
 		case why != nil:
+			r.lines.doubt(it.event.Consumer)
 			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err
 			}
@@ -252,21 +272,71 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 		case r.routes.isUnowned(it):
 			r.highestSent = max(r.highestSent, it.seq)
 			unowned = append(unowned, it)
-		case r.holds.applies(it.event.Consumer):
+		case r.routes.inOrder(it.event.Consumer) && line.Joins(&it.event):
 			r.highestSent = max(r.highestSent, it.seq)
-			mayHold = append(mayHold, it)
+			inLines = append(inLines, it)
 		default:
 			r.highestSent = max(r.highestSent, it.seq)
+			r.markOutsideLines(it)
 			if err := r.publisher.publish(ctx, it); err != nil {
 				return err
 			}
 		}
 	}
-	if err := r.holds.publish(ctx, mayHold); err != nil {
+	if err := r.lines.offer(ctx, inLines); err != nil {
 		return err
 	}
 	if err := r.publisher.flush(); err != nil {
 		return err
 	}
 	return r.settleUnowned(ctx, unowned)
+}
+
+// markOutsideLines prepares a row that is sent at once. A process that takes its subscription for ordered would return it
+// without the mark.
+func (r *reader) markOutsideLines(it *item) {
+	if !line.Joins(&it.event) {
+		it.after = wire.AfterAnything
+		return
+	}
+	r.lines.noteOutside(it)
+	if it.returned {
+		it.after = wire.AfterAnything
+	}
+}
+
+// publishInOrder publishes newly read rows. If any belongs to an ordered consumer, it first merges them in seq order
+// with rows that have committed behind the cursor (see seqGaps), because those may have committed earlier.
+func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
+	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publishable && r.routes.inOrder(it.event.Consumer) })
+	for more := ordered; more && !r.seqGaps.empty(); {
+		late, left, err := r.queryGaps(ctx)
+		if err != nil {
+			return err
+		}
+		n := len(items)
+		more = left
+		if more { // items with a higher seq than the last late commit wait for the next query
+			n, _ = slices.BinarySearchFunc(items, late[len(late)-1].seq, func(it *item, seq int64) int { return cmp.Compare(it.seq, seq) })
+		}
+		portion := append(late, items[:n]...)
+		items = items[n:]
+		slices.SortFunc(portion, func(a, b *item) int { return cmp.Compare(a.seq, b.seq) })
+		if err := r.publish(ctx, portion); err != nil {
+			return err
+		}
+	}
+	return r.publish(ctx, items)
+}
+
+// readGapsIfOrdered processes the rows that have committed behind the cursor, if any of the consumers is ordered. Call
+// it before reading their waiting rows.
+func (r *reader) readGapsIfOrdered(ctx context.Context, consumers []string) error {
+	for more := slices.ContainsFunc(consumers, r.routes.inOrder); more && !r.seqGaps.empty(); {
+		var err error
+		if _, more, err = r.readGaps(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -8,14 +8,13 @@ import (
 // maxReadAheadPause is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
 const maxReadAheadPause = 250 * time.Millisecond
 
-// readAheadRows reads the next $5 rows of each consumer, so the consumers share one batch. For an ordered consumer it
-// includes rows to be republished, which must precede newer events. For other consumers readDecided finds those.
+// readAheadRows reads the next $4 rows of each consumer, so the consumers share one batch.
 const readAheadRows = `(
-	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
+	select r.* from unnest($2::text[], $3::bigint[]) as c (name, place), lateral (
 		select * from {{schema}}.outbox r
 		where (r.consumer, r.seq) > (c.name, c.place) and r.consumer <= c.name
-			and (r.status = 'pending' or c.ordered and r.tracked_status in ('republish', 'redeliver'))
-		order by r.consumer, r.seq limit $5
+			and r.status = 'pending' and r.tracked_status is distinct from 'held'
+		order by r.consumer, r.seq limit $4
 	) r
 ) r`
 
@@ -28,20 +27,17 @@ func (r *reader) readAhead(ctx context.Context) error {
 	}
 	var consumers []string
 	var cursors []int64
-	var ordered []bool
 	owned, ownerless := r.routes.accepting()
 	for _, consumer := range append(owned, ownerless...) {
 		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
 		}
 		cursor := r.cursor
-		inOrder := r.routes.inOrder(consumer)
-		if !inOrder { // ordered consumers restart at the cursor: an earlier row may have committed since
+		if !r.routes.inOrder(consumer) { // ordered consumers restart at the cursor: an earlier row may have committed since
 			cursor = max(cursor, r.ahead[consumer])
 		}
 		consumers = append(consumers, consumer)
 		cursors = append(cursors, cursor)
-		ordered = append(ordered, inOrder)
 	}
 	limit := r.readLimit()
 	n := min(len(consumers), limit) // the list is in random order, so the other consumers get a turn later
@@ -49,13 +45,14 @@ func (r *reader) readAhead(ctx context.Context) error {
 		return nil
 	}
 	began := time.Now()
-	items, _, err := r.query(ctx, readAheadRows, consumers[:n], cursors[:n], ordered[:n], limit/n)
+	items, _, err := r.query(ctx, readAheadRows, consumers[:n], cursors[:n], limit/n)
 	if err != nil {
 		return err
 	}
 	r.aheadPacer.done(time.Since(began), len(items) > 0)
 	for _, it := range items {
 		r.ahead[it.event.Consumer] = it.seq
+		r.lines.doubt(it.event.Consumer) // an earlier row may be marked as failed
 	}
 	return r.publishInOrder(ctx, items)
 }

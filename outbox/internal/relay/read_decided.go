@@ -25,13 +25,7 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 		}
 		var due []*item
 		for _, it := range items {
-			again := r.republishesInOrder(it)
-			if _, reading := r.waiting[it.event.Consumer]; again && !reading && it.tracked == store.TrackRedeliver && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
-				// Only readWaiting republishes an ordered consumer's rows. It may not know of this row, if the event
-				// was postponed before its owner became ordered.
-				r.routes.rereadWaiting([]string{it.event.Consumer})
-			}
-			ready := !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID)
+			ready := it.due && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID)
 			if ready && !r.fair.queueRetry(it) {
 				due = append(due, it)
 			}

@@ -157,6 +157,9 @@ func (r *reader) skip(ctx context.Context) error {
 	if err := r.db.Send(ctx, batch); err != nil {
 		return fmt.Errorf("skip rows: %w", err)
 	}
+	for consumer := range r.lines.consumers { // the skipped rows may have failed
+		r.lines.doubt(consumer)
+	}
 	for _, s := range stops {
 		r.cursor = s.Previous
 		if s.Publish {

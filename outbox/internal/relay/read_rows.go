@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,15 +22,17 @@ const publishable = `(r.status = 'pending' or r.tracked_status in ('retry', 'rep
 // itemColumns are the columns of an item, text columns first. Every value costs time in Postgres and in the relay, so a
 // row's history is packed into one column that is null for a new row. The payload size is null unless the row is
 // publishable. Empty headers are detected by their size, without parsing.
-const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id, r.idempotency_key, r.content_type, r.trace_id, r.tracked_status,
+const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id, r.idempotency_key, r.content_type, r.trace_id,
+	coalesce(r.tracked_status, case when r.status = 'dispatching' then r.status end),
 	r.seq, r.id, coalesce(r.occurred_at, r.created_at), r.max_retries, r.log_position, r.logged_at,
 	case when {{publishable}} then octet_length(r.payload) end,
 	case when {{publishable}} and {{fits}} then r.payload end,
 	case when pg_column_size(r.headers) > pg_column_size('{}'::jsonb) and {{publishable}} then r.headers end,
-	case when (r.published_at is not null or r.next_retry_at is not null or r.stream_seq is not null or (r.generation, r.retry_count, r.attempt) <> (0, 0, 0))
+	case when (r.published_at is not null or r.next_retry_at is not null or r.stream_seq is not null or r.place is not null
+		or (r.generation, r.retry_count, r.attempt) <> (0, 0, 0))
 		and {{publishable}}
 	then json_build_object('Published', r.published_at is not null, 'Early', r.next_retry_at > now(), 'StreamSeq', r.stream_seq,
-		'Generation', r.generation, 'Failures', r.retry_count, 'Attempt', r.attempt) end`
+		'Generation', r.generation, 'Failures', r.retry_count, 'Attempt', r.attempt, 'Status', r.status, 'Place', r.place) end`
 
 // selectSmallRows reads up to $1 outbox rows in seq order. It leaves out any payload so large that $1 of them would
 // exceed store.MaxReadBytes.
@@ -200,6 +203,8 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 			Published, Early              bool
 			StreamSeq                     uint64
 			Generation, Failures, Attempt int
+			Status                        string
+			Place                         int64
 		}
 		if err := json.Unmarshal(r.history, &past); err != nil {
 			return nil, fmt.Errorf("decode the history of event %s: %w", e.ID, err)
@@ -210,8 +215,11 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 		e.Generation = past.Generation
 		e.Failures = past.Failures
 		e.LastAttempt = past.Attempt
+		e.Sequence = cmp.Or(past.Place, r.seq)
+		it.hasFailed = past.Status == store.StatusFailed
+		it.returned = past.Status == store.StatusPending && it.tracked == store.TrackRedeliver
 	}
-	e.Republished = it.tracked == store.TrackRepublish || it.tracked == store.TrackRedeliver
+	e.Republished = it.tracked == store.TrackRepublish || it.isRedelivery()
 	if e.Republished {
 		it.lostSeq = it.streamSeq
 	}

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"jetmesh/outbox/internal/store"
 )
 
 // The reader passes over a row if its consumer has no durable or its owner lags. The row stays unchanged, and the
@@ -26,6 +24,7 @@ func (r *reader) pass(it *item) {
 		return // the row was read ahead; the cursor will reach it again
 	}
 	consumer := it.event.Consumer
+	r.lines.doubt(consumer)
 	if first, ok := r.passed[consumer]; !ok || it.seq < first {
 		r.passed[consumer] = it.seq
 	}
@@ -56,6 +55,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	for _, consumer := range r.routes.takeConsumersToRead() {
 		r.stopReadingWaiting(consumer)
 		r.dropQueues(consumer)
+		r.lines.doubtPlaces(consumer)
 		r.waiting[consumer] = 0
 		delete(r.ahead, consumer)
 	}
@@ -88,9 +88,7 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	var passed []string
 	for _, consumer := range append(recent, done...) {
 		first, ok := r.passed[consumer]
-		if r.routes.inOrder(consumer) {
-			first = low
-		} else if !ok {
+		if !ok {
 			delete(r.waiting, consumer)
 			continue
 		}
@@ -115,28 +113,24 @@ func (r *reader) stopReadingWaiting(consumer string) {
 	}
 }
 
-// selectWaitingByStatus reads the next $6 tracked rows of each consumer, up to seq $5. For an ordered consumer it
-// includes rows to be republished, even retries that are not due: the messages behind them were lost too. The
-// conditions avoid a plain equality, so that only the index outbox_tracked_consumer provides the order.
+// selectWaitingByStatus reads the next $5 tracked rows of each consumer, up to seq $4. The conditions avoid a plain
+// equality, so that only the index outbox_tracked_consumer provides the order.
 const selectWaitingByStatus = `(
-	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
-		select r.* from unnest(case when c.ordered then array['pending', 'republish', 'redeliver'] else array['pending'] end) as s (state), lateral (
-			select * from {{schema}}.outbox r
-			where r.tracked_status = any(array[s.state]) and r.tracked_status is not null
-				and (r.consumer, r.seq) > (c.name, c.place) and r.consumer <= c.name and r.seq <= $5
-			order by r.tracked_status, r.consumer, r.seq limit $6
-		) r order by r.seq limit $6
+	select r.* from unnest($2::text[], $3::bigint[]) as c (name, place), lateral (
+		select * from {{schema}}.outbox r
+		where r.tracked_status = any(array['pending']) and r.tracked_status is not null
+			and (r.consumer, r.seq) > (c.name, c.place) and r.consumer <= c.name and r.seq <= $4
+		order by r.tracked_status, r.consumer, r.seq limit $5
 	) r
 ) r`
 
 // selectWaitingBySeq is like selectWaitingByStatus, for waiting rows that may have no tracked_status yet. It uses the
 // index outbox_consumer.
 const selectWaitingBySeq = `(
-	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
+	select r.* from unnest($2::text[], $3::bigint[]) as c (name, place), lateral (
 		select * from {{schema}}.outbox r
-		where (r.consumer, r.seq) > (c.name, c.place) and (r.consumer, r.seq) <= (c.name, $5)
-			and (coalesce(r.tracked_status, r.status) = 'pending' or c.ordered and r.tracked_status in ('republish', 'redeliver'))
-		order by r.consumer, r.seq limit $6
+		where (r.consumer, r.seq) > (c.name, c.place) and (r.consumer, r.seq) <= (c.name, $4) and coalesce(r.tracked_status, r.status) = 'pending'
+		order by r.consumer, r.seq limit $5
 	) r
 ) r`
 
@@ -148,12 +142,11 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 		n := min(len(consumers), limit)
 		asked, share := consumers[:n], limit/n
 		consumers = consumers[n:]
-		cursors, ordered := make([]int64, n), make([]bool, n)
+		cursors := make([]int64, n)
 		for i, consumer := range asked {
 			cursors[i] = r.waiting[consumer]
-			ordered[i] = r.routes.inOrder(consumer)
 		}
-		items, truncated, err := r.query(ctx, from, asked, cursors, ordered, upTo, share)
+		items, truncated, err := r.query(ctx, from, asked, cursors, upTo, share)
 		if err != nil {
 			return nil, false, err
 		}
@@ -175,7 +168,7 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 				more = true
 			}
 		}
-		if err := r.send(ctx, slices.DeleteFunc(due, r.isUnorderedRedelivery)); err != nil {
+		if err := r.send(ctx, due); err != nil {
 			return nil, false, err
 		}
 	}
@@ -187,12 +180,6 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 // the row after moving past it.
 func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	for i, it := range rows {
-		if r.isUnorderedRedelivery(it) {
-			// readDecided publishes this row, so it must not use the owner's credit here. Postponed events would
-			// otherwise use up the credit on every read, and starve the later events.
-			r.waiting[it.event.Consumer] = it.seq
-			continue
-		}
 		if r.publisher.earlierInFlight(it) {
 			return i, true
 		}
@@ -215,22 +202,6 @@ func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 // tracked_status.
 func (r *reader) lacksOwner(it *item) bool {
 	return it.isReplay() && r.routes.subscription(it.event.Consumer) == ""
-}
-
-// waitsForRetry reports whether a row must wait until its retry is due. A lost message of an ordered consumer does not
-// wait, because the messages behind it were lost too.
-func (r *reader) waitsForRetry(it *item) bool { return !it.due && !r.republishesInOrder(it) }
-
-// republishesInOrder reports whether a row is to be republished for an ordered consumer. Only readWaiting may publish
-// such a row, because it keeps the seq order.
-func (r *reader) republishesInOrder(it *item) bool {
-	return !r.isUnorderedRedelivery(it) && it.event.Republished && r.routes.inOrder(it.event.Consumer)
-}
-
-// isUnorderedRedelivery reports whether a row is a redelivery to an owner that is not ordered. readDecided publishes
-// such a row when it is due.
-func (r *reader) isUnorderedRedelivery(it *item) bool {
-	return it.tracked == store.TrackRedeliver && r.routes.hasUnorderedOwner(it.event.Consumer)
 }
 
 // trackPending sets tracked_status on pending rows, so that they are found even below the watermark.

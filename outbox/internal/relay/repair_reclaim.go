@@ -352,7 +352,6 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	if len(list) > 0 {
 		r.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are sent again")
 		r.stats.republished.Add(int64(len(list)))
-		r.routes.rereadOrdered()
 		r.wake.signal()
 	}
 	return nil

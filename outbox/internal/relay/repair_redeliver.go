@@ -286,7 +286,6 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 		return again, fmt.Errorf("deliver events again whose effect may be lost: %w", err)
 	}
 	r.stats.republished.Add(int64(again))
-	r.routes.rereadOrdered()
 	r.wake.signal()
 	return again, nil
 }

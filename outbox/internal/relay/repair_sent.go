@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/pg/readcommitted"
@@ -38,6 +39,7 @@ type sentMessage struct {
 	id        string
 	streamSeq int64
 	at        time.Time
+	carried   []string // the ids of its run's other events
 }
 
 // ownMessage reports whether a message belongs to this outbox.
@@ -47,7 +49,13 @@ func (r *recovery) ownMessage(raw *jetstream.RawStreamMsg) (sentMessage, bool) {
 		return sentMessage{}, false
 	}
 	// The head of a message that is too large may lack its time.
-	return sentMessage{e.ID, int64(raw.Sequence), cmp.Or(raw.Time, r.m.Now())}, true
+	m := sentMessage{id: e.ID, streamSeq: int64(raw.Sequence), at: cmp.Or(raw.Time, r.m.Now())}
+	for _, other := range wire.EventsOf(raw.Header, raw.Data) {
+		if other.ID != e.ID && store.CheckUUID("id", other.ID) == nil {
+			m.carried = append(m.carried, other.ID)
+		}
+	}
+	return m, true
 }
 
 // findSent reads the events stream backwards. It stops at a message from before safeUntil, or at one whose row records
@@ -176,9 +184,9 @@ func (r *recovery) compareRows(ctx context.Context, messages []sentMessage, sent
 	if len(messages) == 0 {
 		return false, nil
 	}
-	ids := make([]string, len(messages))
-	for i, m := range messages {
-		ids[i] = m.id
+	var ids []string
+	for _, m := range messages {
+		ids = append(append(ids, m.id), m.carried...)
 	}
 	var streamSeqs []int64
 	batch := readcommitted.NewBatch()
@@ -190,16 +198,20 @@ func (r *recovery) compareRows(ctx context.Context, messages []sentMessage, sent
 	if err := r.db.Send(ctx, batch); err != nil {
 		return false, fmt.Errorf("look up the rows of the latest messages: %w", err)
 	}
-	for i, m := range messages {
-		if streamSeqs[i] == m.streamSeq {
+	for _, m := range messages {
+		if streamSeqs[0] == m.streamSeq {
 			sent.until = m.at
 			return true, nil
 		}
 		sent.recorded = false
-		if streamSeqs[i] == noRow { // a row that is merely behind proves no loss: a refill changes no row
-			sent.missing = append(sent.missing, m.id)
-			sent.lastLost = latest(sent.lastLost, m.at)
+		n := 1 + len(m.carried)
+		for i, id := range ids[:n] {
+			if streamSeqs[i] == noRow { // a row that is merely behind proves no loss: a refill changes no row
+				sent.missing = append(sent.missing, id)
+				sent.lastLost = latest(sent.lastLost, m.at)
+			}
 		}
+		ids, streamSeqs = ids[n:], streamSeqs[n:]
 	}
 	return false, nil
 }

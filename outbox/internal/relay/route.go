@@ -22,6 +22,7 @@ type routes struct {
 	ownerless        map[string]bool   // the consumers that have taps, and that no subscription owns or has claimed
 	durables         map[string]*owner // the same owners, keyed by durable name
 	all              []mesh.Durable    // the latest listing of all durables
+	relisted         bool              // since takeListing was called
 	ordered          map[string]bool   // by consumer: whether its owner is ordered; kept when the owner disappears
 	consumersToRead  []string          // consumers whose waiting rows the reader must read
 	missing          map[string]bool   // consumers that have waiting rows and no durable
@@ -103,12 +104,25 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	case o.credit == 0, t.awaitsHandoverLocked(consumer):
 		return false
 	default:
-		o.credit--
-		o.byteCredit -= int64(bytes)
-		if o.byteCredit <= 0 && t.lagShare.bytes > 0 {
-			o.credit = 0
-		}
+		t.spendLocked(o, bytes)
 		return true
+	}
+}
+
+// spend deducts a message from the owner's allowance.
+func (t *routes) spend(consumer string, bytes int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o := t.owners[consumer]; o != nil && o.credit > 0 {
+		t.spendLocked(o, bytes)
+	}
+}
+
+func (t *routes) spendLocked(o *owner, bytes int) {
+	o.credit--
+	o.byteCredit -= int64(bytes)
+	if o.byteCredit <= 0 && t.lagShare.bytes > 0 {
+		o.credit = 0
 	}
 }
 
@@ -131,18 +145,6 @@ func (t *routes) seedMissing(waiting []string) {
 	for _, consumer := range waiting {
 		if t.owners[consumer] == nil && !t.ownerless[consumer] {
 			t.addMissing(consumer)
-		}
-	}
-}
-
-// rereadOrdered makes the reader read the waiting rows of all ordered consumers again. Call it after flagging rows for
-// republishing, so that newer rows do not overtake them.
-func (t *routes) rereadOrdered() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for consumer, ordered := range t.ordered {
-		if o := t.owners[consumer]; ordered && (o != nil && o.credit > 0 || t.ownerless[consumer]) && !slices.Contains(t.consumersToRead, consumer) {
-			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 }
@@ -231,6 +233,29 @@ func (t *routes) list() (owners []mesh.Durable) {
 	return owners
 }
 
+// takeListing returns the durables of the latest listing, once.
+func (t *routes) takeListing() []mesh.Durable {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.relisted {
+		return nil
+	}
+	t.relisted = false
+	return slices.Clone(t.all)
+}
+
+// withOwnersOf appends to durables the consumers' owners whose state was fetched more than maxDurableAge ago.
+func (t *routes) withOwnersOf(consumers, durables []string) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, consumer := range consumers {
+		if o := t.owners[consumer]; o != nil && time.Since(o.refreshedAt) >= maxDurableAge && !slices.Contains(durables, o.durable.Name) {
+			durables = append(durables, o.durable.Name)
+		}
+	}
+	return durables
+}
+
 // withUnanswered adds to a listing the last known state of durables that did not respond, because they still exist.
 func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh.Durable {
 	t.mu.Lock()
@@ -282,14 +307,14 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, ownerless map[st
 	t.ownerless = ownerless
 	t.durables = durables
 	t.all = list
+	t.relisted = true
 	t.lastSeqAtListing = upTo
 	t.setOrderedLocked(list)
 	t.setPacersLocked(list)
 	return len(t.consumersToRead) > 0, lagging
 }
 
-// setOrderedLocked updates routes.ordered. When a consumer becomes ordered, the reader must read its waiting rows
-// again, because only readWaiting republishes an ordered consumer's rows.
+// setOrderedLocked updates routes.ordered.
 func (t *routes) setOrderedLocked(list []mesh.Durable) {
 	ordered := map[string]bool{}
 	maps.Copy(ordered, t.ordered)
@@ -302,9 +327,6 @@ func (t *routes) setOrderedLocked(list []mesh.Durable) {
 		}
 		for _, consumer := range d.Consumers {
 			ordered[consumer] = true
-			if !t.ordered[consumer] && t.acceptsLocked(consumer) && !slices.Contains(t.consumersToRead, consumer) {
-				t.consumersToRead = append(t.consumersToRead, consumer)
-			}
 		}
 	}
 	t.ordered = ordered

@@ -180,5 +180,6 @@ func (r *reader) rewind() {
 		}
 		r.passed[consumer] = from
 		delete(r.ahead, consumer)
+		r.lines.doubtPlaces(consumer)
 	}
 }

@@ -23,6 +23,7 @@ import (
 type routeWatcher struct {
 	*session
 	routes *routes
+	lines  *lines
 
 	mu        slowlock.Mutex // serialises refreshes
 	consumers int            // the stream's JetStream consumer count at the latest listing
@@ -64,7 +65,8 @@ func (l *routeWatcher) refresh(ctx context.Context, fresh bool) error {
 	if fresh || l.incomplete || info.State.Consumers != l.consumers || time.Since(l.listedAt) >= l.tuning.ListInterval || time.Now().Before(l.listUntil) {
 		return l.list(ctx, info)
 	}
-	return l.refreshDurablesLocked(ctx, info, l.routes.withHolding(l.routes.stale()))
+	// An idle owner is otherwise seen only in a listing, but its held rows must go once it is unordered.
+	return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(l.lines.holdingConsumers(), l.routes.stale()))
 }
 
 // refreshDurables refreshes only the named durables.
@@ -100,8 +102,8 @@ func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstrea
 }
 
 // confirmOwners lists the durables if the owner of a replay among the items has gone or has changed. A replay's subject
-// names its owner, so no successor would get it. And an owner that has begun to hold returns a message that names no
-// predecessor. Without a quick answer, the routes stay as they are.
+// names its owner, so no successor would get it. And a returned message may mean that its owner has become
+// ordered. Without a quick answer, the routes stay as they are.
 func (l *routeWatcher) confirmOwners(ctx context.Context, items []*item) {
 	consumers := map[string]bool{}
 	for _, it := range items {
@@ -120,7 +122,7 @@ func (l *routeWatcher) confirmOwners(ctx context.Context, items []*item) {
 			continue
 		}
 		d, _, err := l.m.Durable(asking, l.m.Names.OwnerDurable(owner))
-		if err == nil && (!slices.Contains(d.Consumers, consumer) || d.HoldOnFailure != l.routes.holdsOnFailure(consumer)) {
+		if err == nil && (!slices.Contains(d.Consumers, consumer) || d.Ordered != l.routes.inOrder(consumer)) {
 			_ = l.refresh(ctx, true) // routesLoop reports a failure that lasts
 			return
 		}

@@ -164,13 +164,14 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	var low int64
+	var ordered []string
 	var stream *time.Time
 	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
 		update {{schema}}.meta set max_payload = $1, relay_asleep = false, home = {{schema}}.home(),
 			source_id = case when home = {{schema}}.home() then source_id else gen_random_uuid() end
 		where lease_epoch = $2
-		returning source_id::text, relay_low, stream_created, pg_relation_filenode('{{schema}}.outbox_seq_seq')`), maxPayload, s.lease.epoch).
-		Scan(&s.sourceID, &low, &stream, &front.sequenceFile)
+		returning source_id::text, relay_low, stream_created, ordered_consumers, pg_relation_filenode('{{schema}}.outbox_seq_seq')`), maxPayload, s.lease.epoch).
+		Scan(&s.sourceID, &low, &stream, &ordered, &front.sequenceFile)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, errLeaseLost
 	}
@@ -219,19 +220,18 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	topics.log.EndMissedRuns(ctx)
-	holds, err := s.openHolds(ctx, routes)
-	if err != nil {
-		return nil, err
-	}
 	publisher, err := newPublisher(ctx, s, routes, recovery)
 	if err != nil {
 		return nil, err
 	}
-	holds.publisher = publisher
 	fair := s.newFairness(ctx, routes, publisher, topics)
-	reader := &reader{session: s, readProgress: front, routes: routes, watcher: watcher, publisher: publisher, holds: holds, fair: fair, maxPayload: maxPayload, cursor: cursor,
+	reader := &reader{session: s, readProgress: front, routes: routes, watcher: watcher, publisher: publisher, fair: fair, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
-	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, fair: fair, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
+	lines := newLines(reader, ordered, info.State.LastSeq)
+	reader.lines = lines
+	publisher.lines = lines
+	watcher.lines = lines
+	settler := &settler{session: s, readProgress: front, publisher: publisher, lines: lines, fair: fair, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
 	settler.gatherer = traffic.Gatherer{Window: settleSpacing, Worth: s.tuning.WorthGathering}
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       (&prober{session: s, stranded: stranded, topics: topics.log}).listenLoop,
@@ -239,6 +239,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"settle":       settler.settleLoop,
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
+		"lines":        (&lineChecker{lines: lines, reclaimer: reclaimer}).linesLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
 		"purge":        (&purger{session: s, handingOver: routes.handingOver, uncopied: s.copier.Behind}).purgeLoop,

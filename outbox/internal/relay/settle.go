@@ -7,11 +7,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -46,9 +48,7 @@ update {{schema}}.outbox o set
 	published_at = coalesce(o.published_at, u.published_at), updated_at = now(),
 	settled_at = case when u.status = 'dispatched' then now() end, unowned = nullif(o.unowned, true),
 	payload = case when u.status = 'dispatched' and o.shares_payload then null else o.payload end,
-	wait_kind = case when ` + reportCameFirst + ` then o.wait_kind else u.wait end,
-	wait_after = case when ` + reportCameFirst + ` then o.wait_after when u.wait is not null then array[u.generation, u.attempt] end,
-	wait_since = case when ` + reportCameFirst + ` then o.wait_since end
+	wait_kind = u.wait, wait_after = case when u.wait is not null then array[u.generation, u.attempt] end
 from (
 	select id, coalesce(generation, 0) as generation, attempt, case when code is null then 'dispatched' else 'failed' end as status,
 		coalesce(retry_count, 0) as retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed, nullif(wait, '') as wait
@@ -184,7 +184,6 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	rows := newSettleColumns(capacity)
 	var failed attemptColumns
 	var working runningColumns
-	waits := waitReports{}
 	var unsure []string
 	var unsureGenerations []int
 	var unsureSeqs []int64
@@ -200,10 +199,6 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 				s.log.Error().Err(why).Str("event_id", o.EventID).Msg("outcome cannot be stored, ignored")
 				continue
 			}
-			if o.Working != nil && o.Wait != "" {
-				waits.add(o)
-				continue
-			}
 			if o.Working != nil {
 				working.add(o, instance)
 				continue
@@ -212,7 +207,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 				commands.add(o)
 				continue
 			}
-			if o.Postponed && o.Code == wire.CodeHeld {
+			if o.IsReturned() {
 				returned = append(returned, o)
 				continue
 			}
@@ -260,7 +255,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	if update == settleRows && rows.allFirstSuccesses() {
 		seqs = s.publisher.seqsOf(rows.ids)
 	}
-	alone := len(failed.ids)+len(working.ids)+len(waits)+len(commands.ids)+len(preSessionSuccesses) == 0
+	alone := len(failed.ids)+len(working.ids)+len(returned)+len(commands.ids)+len(preSessionSuccesses) == 0
 	switch {
 	case seqs == nil:
 		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
@@ -277,14 +272,22 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	if len(working.ids) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(recordRunning), working.args()...)
 	}
-	if len(waits) > 0 {
-		batch.Queue(s.cfg.Schema.SQL(recordWaits), waits.args()...)
+	if len(returned) > 0 {
+		line.QueueReturned(batch, s.cfg.Schema, returned, strings.TrimPrefix(update, settleRows))
 	}
 	if len(commands.ids) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(updateCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
 	}
 	if len(preSessionSuccesses) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(replayUnreported+strings.TrimPrefix(update, settleRows)), store.UUIDs(preSessionSuccesses))
+	}
+	var woken []line.Key // the relay does not remember the lines that an earlier session has sent
+	if holding := s.lines.holdingConsumers(); seqs == nil && len(holding) > 0 {
+		batch.Queue(forceIndexScans)
+		batch.Queue(s.cfg.Schema.SQL(line.SelectKeys), store.UUIDs(s.lines.notInFlight(rows.ids)), holding).Query(func(rows pgx.Rows) (err error) {
+			woken, err = pgx.CollectRows(rows, pgx.RowToStructByPos[line.Key])
+			return err
+		})
 	}
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("settle rows: %w", err)
@@ -305,5 +308,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	s.stats.ignored.Add(int64(total) - settledRows)
 	s.publisher.settledRows(&rows)
 	s.fair.settled(rows.ids)
-	return s.holds.holdReturned(ctx, returned, strings.TrimPrefix(update, settleRows))
+	s.publisher.returnedRows(returned)
+	s.lines.answered(got, int(settledRows) >= len(last) && len(unverifiable) == 0, woken)
+	return nil
 }

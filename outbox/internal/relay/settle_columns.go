@@ -26,7 +26,7 @@ func checkOutcome(o *wire.Outcome) error {
 			return fmt.Errorf("number of an earlier attempt, %d in generation %d, is out of range", a.Number, a.Generation)
 		}
 	}
-	if w := o.Working; w != nil && (outside(w.Generation) || outside(w.Attempt) || outside(w.WaitsFor)) {
+	if w := o.Working; w != nil && (outside(w.Generation) || outside(w.Attempt)) {
 		return fmt.Errorf("a number of the report %+v is out of range", *w)
 	}
 	if o.StreamSeq > math.MaxInt64 {

@@ -19,7 +19,7 @@ type settler struct {
 	*session
 	*readProgress
 	publisher *publisher
-	holds     *aggregateHolder
+	lines     *lines
 	fair      *fairness
 	recovery  *recovery
 	reclaimer *reclaimer
@@ -122,9 +122,11 @@ const (
 // only while further outcomes are expected.
 const settleSpacing = 40 * time.Millisecond
 
-// gather decodes the outcomes that have arrived. In a backlog, and under steady load, it waits for more.
+// gather decodes the outcomes that have arrived. In a backlog, and under steady load, it waits for more, unless a
+// line waits for one of them.
 func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []outcomeMsg) {
 	defer func() { s.gathered = time.Now() }()
+	awaited := false
 	for n, began := 0, time.Now(); ; {
 		batch, err := wire.ParseOutcomes(msg.Data())
 		if err != nil {
@@ -133,6 +135,7 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 		} else {
 			got = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)})
 			n += len(batch.Outcomes)
+			awaited = awaited || s.lines.awaits(batch.Outcomes)
 			s.gatherer.Add(time.Now(), len(batch.Outcomes))
 		}
 		var wait time.Duration
@@ -142,6 +145,7 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 		case len(queue) > 0:
 			msg = <-queue
 			continue
+		case awaited:
 		case len(batch.Outcomes) >= minGatherBatch && s.publisher.unsettledCount() >= n+minGatherBatch:
 			wait = maxGatherWait - time.Since(began)
 		case s.publisher.unsettledCount() > n && s.gatherer.Gathers(time.Now()):

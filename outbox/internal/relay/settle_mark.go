@@ -14,7 +14,7 @@ import (
 
 // markPublishedRows records the publish of rows. It compares the generation, because an operator's decision after the
 // publish needs its own publish. It compares the id, because another event may have the same seq after a reset of the
-// sequence. It leaves a row that was postponed, or returned as held, since it was read: NATS has dropped that stale
+// sequence. It leaves a row that was postponed or returned since it was read: NATS has dropped that stale
 // publish as a duplicate. The case expression is for the planner, as in settleFirstSuccesses.
 const markPublishedRows = `
 update {{schema}}.outbox o set
@@ -25,8 +25,7 @@ from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), u
 	unnest($7::bigint[])) as u (seq, stream_seq, age, generation, id, attempt, replaces)
 where o.seq = u.seq and case when o.id = u.id and o.generation = u.generation
 	then (o.status = 'pending' or o.tracked_status in ('retry', 'republish') or o.tracked_status = 'redeliver' and o.attempt <= u.attempt)
-		and (o.tracked_status = 'redeliver' and o.stream_seq <> u.replaces and o.stream_seq >= u.stream_seq) is not true
-		and o.tracked_status is distinct from 'held' end`
+		and (o.tracked_status = 'redeliver' and o.stream_seq <> u.replaces and o.stream_seq >= u.stream_seq) is not true end`
 
 // skipLockedMarks makes markPublishedRows skip locked rows, which stay pending until the sweep gives them a
 // tracked_status. It is only a fallback, because it locks each row before updating it. "is true" keeps the subquery

@@ -39,7 +39,7 @@ tracked as (
 select case when count(*) = $3::int then max(seq) + 1 else $2 end from looked`
 
 func (w *sweep) step(ctx context.Context) error {
-	if err := errors.Join(w.correctClockJump(ctx), w.trackPassed(ctx), w.holds.step(ctx)); err != nil {
+	if err := errors.Join(w.correctClockJump(ctx), w.trackPassed(ctx)); err != nil {
 		return err
 	}
 	if now := time.Now(); now.Sub(w.at) >= w.tuning.TrackInterval && w.low.Load() >= w.upTo {

@@ -106,12 +106,13 @@ func Succeed(ctx context.Context, r *Relay, events, inFlight []mesh.Event, proce
 		batch.Outcomes = append(batch.Outcomes, wire.Outcome{EventID: e.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
 	}
 	s := &session{Relay: r, lease: l}
-	p := &publisher{s: s, byID: map[string]*inFlightRow{}}
+	lines := &lines{}
+	p := &publisher{s: s, lines: lines, byID: map[string]*inFlightRow{}}
 	p.room = sync.NewCond(&p.mu)
 	for _, e := range inFlight {
 		p.track(&item{seq: e.Sequence, event: e})
 	}
-	return (&settler{session: s, publisher: p, fair: &fairness{}, recovery: &recovery{session: s}}).applyOutcomes(ctx, got, settleRows)
+	return (&settler{session: s, publisher: p, lines: lines, fair: &fairness{}, recovery: &recovery{session: s}}).applyOutcomes(ctx, got, settleRows)
 }
 
 // OpenReadConn takes the lease in one relay's database, and opens the read connection in the other's.

@@ -28,9 +28,7 @@ begin
         delete from {{schema}}.failure where seq = old.seq;
     elsif new.status not in ('failed', 'skipped') then
         delete from {{schema}}.failure where seq = new.seq;
-    elsif (new.status, new.generation, new.attempt) is distinct from (old.status, old.generation, old.attempt)
-        or kind is not null and new.wait_since is not null
-            and (new.wait_kind, new.wait_after, new.error_message) is distinct from (old.wait_kind, old.wait_after, old.error_message) then
+    elsif (new.status, new.generation, new.attempt) is distinct from (old.status, old.generation, old.attempt) then
         insert into {{schema}}.failure as f values (new.seq,
             {{schema}}.error_fingerprint(new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''), coalesce(new.error_message, '')),
             new.status = 'skipped', coalesce(new.tracked_status = 'redeliver', false) and new.next_retry_at is not null, new.next_retry_at,
@@ -40,11 +38,10 @@ begin
             new.updated_at, new.created_at,
             new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
             {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
-            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is null,
-            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is not null)
+            coalesce(kind in ('postponed', 'cancelled'), false))
         on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
             next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,
-            variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned, planned_in_order = excluded.planned_in_order,
+            variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned,
             -- An event that has only been postponed has not been failing.
             first_failed_at = case when f.planned and old.retry_count = 0 and new.retry_count > 0 then excluded.first_failed_at else f.first_failed_at end;
     elsif new.error_message is distinct from old.error_message then -- an erasure

@@ -27,7 +27,8 @@ create table {{schema}}.meta (
     purged_written   jsonb not null default '{}',
     keep_payloads    text, -- a sharedpayload.Mode; null if no copy has ever shared its payload
     reviewed_at      timestamptz, -- when `jetmesh recover` last listed the vanished events, by the mesh's clock
-    retention        interval -- of settled rows, as the latest relay was configured
+    retention        interval, -- of settled rows, as the latest relay was configured
+    ordered_consumers text[] not null default '{}' -- whose events the relay keeps in order; see package line
 ) with (fillfactor = 20); -- updated all the time: room for new versions in the one page
 
 -- Each write needs two facts from the row of meta, which the relay updates every second. While an old snapshot is open, the row's
@@ -81,8 +82,9 @@ create table {{schema}}.outbox (
     logged_at       timestamptz, -- and that event's numbered_at
     wait_kind       text, -- why the event waits for another run; see eventstate.Wait
     wait_after      integer[], -- the generation and attempt for which that holds
-    wait_since      timestamptz, -- set if the event waits in the process of an ordered subscriber
-    shares_payload  boolean -- true: the log has this copy's payload
+    shares_payload  boolean, -- true: the log has this copy's payload
+    place           bigint, -- of an edited event in its line; null: its seq
+    passed_in       integer -- the generation in which it was exhausted before its subscriber became ordered, and so holds nothing
 ) with (
     -- Vacuum by what changes, not by what the table has gathered: at the default of 20 % a
     -- table of ten million rows is left alone until two million are dead.
@@ -112,6 +114,11 @@ create index outbox_aggregate on {{schema}}.outbox (aggregate_id, seq);
 create index outbox_trace on {{schema}}.outbox (trace_id);
 create index outbox_tracked on {{schema}}.outbox (tracked_status, seq) where tracked_status is not null;
 create index outbox_tracked_consumer on {{schema}}.outbox (tracked_status, consumer, seq) where tracked_status is not null;
+-- The tracked rows of each line, and the lines that have held rows; see package line.
+create index outbox_line on {{schema}}.outbox
+    (hashtextextended(aggregate_id, hashtextextended(aggregate_type, hashtextextended(consumer, 0))), coalesce(place, seq)) where tracked_status <> 'skipped';
+create index outbox_held on {{schema}}.outbox
+    (consumer, hashtextextended(aggregate_id, hashtextextended(aggregate_type, hashtextextended(consumer, 0)))) where tracked_status = 'held';
 -- Migrate builds these after the migrations, without blocking writers.
 create index outbox_kind on {{schema}}.outbox (consumer, event_type, aggregate_type, created_at, seq);
 create index outbox_created on {{schema}}.outbox (created_at, seq);
@@ -235,8 +242,7 @@ create table {{schema}}.failure (
     error_code      text not null,
     variant         text collate "C" not null default 'none', -- see error_variant()
     error_text      text, -- a copy, so that a search does not read the outbox's wide rows
-    planned         boolean not null default false, -- its handler asked for a later delivery, which was no attempt
-    planned_in_order boolean not null default false -- likewise, but it waits in its process
+    planned         boolean not null default false -- its handler asked for a later delivery, which was no attempt
 ) with (autovacuum_vacuum_scale_factor = 0.05, autovacuum_analyze_scale_factor = 0.05);
 create index failure_failed_at on {{schema}}.failure (failed_at, seq);
 

@@ -9,6 +9,7 @@ import (
 const (
 	StatusPending = "pending"
 	StatusFailed  = "failed"
+	StatusSkipped = "skipped"
 )
 
 // Values of tracked_status for rows that an operator has changed. tracked_status can also equal the row's status.
@@ -23,7 +24,7 @@ const (
 	TrackRedeliver = "redeliver" // the message was acked, but its outcome was lost or postponed the event
 )
 
-// TrackHeld is the tracked_status of a pending row that waits behind a dead letter; see package hold.
+// TrackHeld is the tracked_status of a pending row that waits behind an earlier event; see package line.
 const TrackHeld = "held"
 
 // AwaitsOwner is the SQL condition for an unowned row o that must still be handed over to an owner. It excludes rows

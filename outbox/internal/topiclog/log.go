@@ -37,6 +37,7 @@ type Session interface {
 	PollPause() (pause time.Duration, gathers bool)
 	// IsFair reports whether the relay serves a consumer's tenants in turn. It can do so only with events that are copied.
 	IsFair(consumer string) bool
+	IsOrdered(consumer string) bool
 	// ClockOffset is how far the mesh's clock is ahead of the database's. The log stores its times by the mesh's clock,
 	// because they are compared with subscribers' start times, which use that clock.
 	ClockOffset() time.Duration

@@ -29,7 +29,7 @@ export function keyOf(a: Aggregate): string {
 
 /** The held aggregates of a subscription from the list, which lacks them. They cost a query, so it asks only if there can be any. */
 export function useHeld(sub: Subscription | undefined): readonly Aggregate[] {
-  const name = sub?.holdOnFailure && sub.counts?.exhausted ? sub.name : '';
+  const name = sub?.ordered && sub.counts?.exhausted ? sub.name : '';
   const live = useLive(`held ${name}`, async (signal) => (
     name ? heldOf(await ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal }))) : []
   ), { every: name ? 10 * second : 0 });

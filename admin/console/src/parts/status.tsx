@@ -30,7 +30,7 @@ export function exhausted(record: Settling): boolean {
 
 /** Its handler has asked to run it later. The API calls it retrying, although it has not failed. */
 export function isPostponed(record: Pick<Settling, 'waitReason'>): boolean {
-  return ['postponed', 'postponed_in_order'].includes(record.waitReason?.code ?? '');
+  return record.waitReason?.code === 'postponed';
 }
 
 export function shapeOf(record: Settling): Shape {

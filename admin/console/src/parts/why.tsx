@@ -32,8 +32,6 @@ export function phraseOf(why: Reason): string {
     case 'paused': return why.subscription && !why.until ? `${who} is disabled` : `${who} is paused`;
     case 'earlier_event': return 'about to be sent';
     case 'queued': return (why.ahead ? `queued behind about ${count(why.ahead, 'event')}` : `queued at ${who}`) + (why.limit ? ` (${why.limit})` : '');
-    case 'postponed_in_order': return 'postponed by its handler';
-    case 'no_handler': return `${who} has no handler for it`;
     case 'unknown': return 'NATS does not answer';
     default: return why.text;
   }

@@ -84,8 +84,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 				pending = fmt.Sprint(d.AckPending)
 				floor = fmt.Sprint(d.AckFloor)
 			}
-			state := remote.WithHold(stateOf(sub.SubscriptionState), sub.Durable != nil && sub.Durable.HoldOnFailure)
-			table.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), lag, pending, floor, state, operate.Health(&sub.Health))
+			table.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), lag, pending, floor, stateOf(sub.SubscriptionState), operate.Health(&sub.Health))
 		}
 		return table.Flush()
 	})
@@ -240,9 +239,6 @@ func showPosition(t *operate.Table, sub mesh.SubscriptionState) {
 	word := func(terminal, piped string) string { return t.Text(operate.DualText{Terminal: terminal, Piped: piped}) }
 	if d := sub.Durable; d != nil {
 		line(word("in NATS", "durable"), "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
-		if d.HoldOnFailure {
-			line("on failure", "%s", remote.HoldText)
-		}
 		piped("lag", "%d pending, %d unacked", d.Undelivered(), d.AckPending)
 		if d.FairBy != "" {
 			line("fair by", "%s", d.FairBy)

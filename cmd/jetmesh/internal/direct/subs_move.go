@@ -95,16 +95,15 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 
 func newSubsSet(s *settings.Settings) *cobra.Command {
 	var to mesh.Settings
-	var ordered, hold bool
+	var ordered bool
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]] [--hold-on-failure[=false]]", Short: "Change the AckWait or the order of a subscriber while it runs",
+	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscriber while it runs",
 		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscriber while it runs.
 
 Its processes finish their handlers and continue with the new setting.
 To turn order on, run the command and then deploy Ordered. To turn it off, deploy
-without Ordered and then run the command. The same applies to HoldOnFailure, with which an exhausted
-event holds the later events of its aggregate until it is replayed with success or skipped.`,
+without Ordered and then run the command. The held events then go on.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var now []string
 			if to.AckWait != 0 {
@@ -114,12 +113,8 @@ event holds the later events of its aggregate until it is replayed with success 
 				to.Ordered = &ordered
 				now = append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
 			}
-			if cmd.Flags().Changed("hold-on-failure") {
-				to.HoldOnFailure = &hold
-				now = append(now, map[bool]string{true: "holds aggregates on failure", false: "does not hold aggregates"}[hold])
-			}
 			if len(now) == 0 {
-				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered[=false] or --hold-on-failure[=false]"))
+				return settings.NewUsageError(errors.New("which setting? Give --ack-wait or --ordered[=false]"))
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "setSubscription", Target: args[0], TargetName: args[0] + ": it " + strings.Join(now, " and ")}, func() (err error) {
@@ -134,8 +129,7 @@ event holds the later events of its aggregate until it is replayed with success 
 		}}
 	cmd.Flags().DurationVar(&to.AckWait, "ack-wait", 0, "how long NATS waits for a silent process before it delivers again")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order")
-	cmd.Flags().BoolVar(&hold, "hold-on-failure", false, "hold an aggregate behind its exhausted event; needs order")
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	settings.CommandLineOnly(cmd, "ack-wait", "ordered", "hold-on-failure", "wait")
+	settings.CommandLineOnly(cmd, "ack-wait", "ordered", "wait")
 	return cmd
 }

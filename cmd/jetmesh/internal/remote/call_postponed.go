@@ -34,7 +34,7 @@ func (c *adminCall) setApartPostponed(answer any) {
 }
 
 func namePostponed(state *client.EventState, why *client.WaitReason) {
-	if eventstate.IsPostponement(why.Code) {
+	if why.Code == eventstate.Postponed {
 		*state = eventstate.Postponed
 	}
 	if *state == eventstate.Postponed && !why.Since.IsZero() {

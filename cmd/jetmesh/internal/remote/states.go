@@ -76,14 +76,14 @@ func statesText(c *client.EventCounts) string { return statesWithBriefRuns(c, 0)
 func statesWithBriefRuns(c *client.EventCounts, brief int) string {
 	var parts []string
 	add := func(state string, n int) { parts = append(parts, countOf(c, state, n)+" "+state) }
-	add(eventstate.Waiting, c.Waiting-c.PlannedInOrder)
+	add(eventstate.Waiting, c.Waiting)
 	if brief > 0 {
 		parts = append(parts, fmt.Sprintf("about %d running (%d too brief to list)", c.Running+brief, brief))
 	} else {
 		add(eventstate.Running, c.Running)
 	}
-	if postponed := c.Planned + c.PlannedInOrder; postponed > 0 {
-		add(eventstate.Postponed, postponed)
+	if c.Planned > 0 {
+		add(eventstate.Postponed, c.Planned)
 	}
 	add(eventstate.Retrying, c.Retrying-c.Planned)
 	add(eventstate.Exhausted, c.Exhausted)

@@ -182,7 +182,7 @@ func listSubscriptions(c *adminCall, _ []string) error {
 	return printOne(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {
 		t.Header("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE", "HEALTH")
 		for _, sub := range a.Value.Items {
-			t.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), sub.Lag, sub.AckPending, sub.Parked, sub.Floor, WithHold(subscriptionState(sub), sub.HoldOnFailure), operate.Health(sub.Health))
+			t.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), sub.Lag, sub.AckPending, sub.Parked, sub.Floor, subscriptionState(sub), operate.Health(sub.Health))
 		}
 	})
 }
@@ -195,7 +195,7 @@ func showSubscription(c *adminCall, args []string) error {
 	get := inAllOutboxes(c, func(ctx context.Context) (client.Subscription, error) { return c.GetSubscription(ctx, name) })
 	return printOne(c, func(ctx context.Context) (client.Subscription, error) {
 		sub, err := get(ctx)
-		if sub.HoldOnFailure {
+		if sub.Ordered {
 			c.remarkOnOutboxes() // each has its own held events
 		}
 		return sub, err
@@ -214,8 +214,7 @@ func showSubscription(c *adminCall, args []string) error {
 				t.Field("condition", line)
 			}
 		}
-		if sub.HoldOnFailure {
-			t.Field("on failure", HoldText)
+		if sub.Ordered {
 			defer c.hintAtOutboxes() // each has its own held events
 		}
 		t.Field("lag", operate.DualText{Piped: fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked)})
@@ -270,17 +269,6 @@ func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	for _, h := range sub.Hung {
 		t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
 	}
-}
-
-// HoldText describes HoldOnFailure in `subs show`.
-const HoldText = "an exhausted event holds its aggregate"
-
-// WithHold adds HoldOnFailure to a subscription's state in `subs ls`.
-func WithHold(state string, holdOnFailure bool) string {
-	if holdOnFailure {
-		return state + ", holds on failure"
-	}
-	return state
 }
 
 // TenantText describes a tenant's events that wait for their turn.

@@ -36,9 +36,6 @@ func showPace(t *operate.Table, w io.Writer, sub *client.Subscription) {
 	}
 	t.Field("run time", runTime)
 	t.Field("rate", quantity.Grouped(p.PerMinute, "event")+" a minute")
-	if p.Postponed > 0 {
-		t.Field("postponed", fmt.Sprintf("%s, with %d more behind; the service's log has the reason", quantity.Of(p.Postponed, "event"), p.BehindPostponed))
-	}
 	switch {
 	case p.Trend == subview.NotFalling:
 		t.Field("backlog", "not catching up")

@@ -28,9 +28,6 @@ func (c *adminCall) explainSteps(nodes []client.TraceNode) map[string]string {
 			if at.WaitReason.Code == eventstate.Postponed { // the tree adds the reason
 				notes[n.Id] = "for " + elapsed(at.WaitReason.Since) + " so far:"
 			}
-			if at.WaitReason.Code == eventstate.PostponedInOrder {
-				n.Planned = true
-			}
 			if at.EventState == client.EventRunning {
 				n.State = eventstate.Running
 			}

@@ -108,7 +108,6 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 				sub = outbox.HandleBatch(outbox.New(h.pool), topic.Subscriber(string(s), from), h.postBatch)
 			}
 			sub.Ordered = true
-			sub.HoldOnFailure = s.Is(workload.Holding)
 			m.Handle(h.withShortWaits(fairIfDrawn(string(s), sub))...)
 		}
 	}

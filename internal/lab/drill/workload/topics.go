@@ -53,7 +53,7 @@ func (s Subscriber) NeedsReplay(p Posting) bool { return s.Is(Holding) && p.N ==
 // EntryID identifies the effect of a published event at s, in a journal.
 func (s Subscriber) EntryID(eventID string) string { return string(s) + "/" + eventID }
 
-// HoldingSubscriber is the only subscriber that holds.
+// HoldingSubscriber is the only subscriber whose events are exhausted.
 const HoldingSubscriber = SubscriberPrefix + Holding + "-1"
 
 // topicTables creates the business's tables about published events.

@@ -40,7 +40,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const address = place.value.query;
   const sort = address.get('sort'), cursor = address.get('cursor') ?? undefined;
   const counts = useTabCounts(kind);
-  const tab = kind.noun === 'event' ? tabFilter(counts) : {};
+  const tab = kind.noun === 'event' ? tabFilter() : {};
   const filter = { ...asked(filters), ...tab };
   const query = { ...filter, ...(sort ? { sort } : {}) };
   const key = [...address].filter(([name]) => name !== 'columns').join('&') + JSON.stringify([tab, Object.keys(filter)]);

@@ -39,18 +39,17 @@ export function useTabCounts(kind: Kind): Live<Counts | null> {
 }
 
 /** The chosen tab as a filter of the API. */
-export function tabFilter(counts: Live<Counts | null>): Query {
+export function tabFilter(): Query {
   const state = chosenState();
   if (!state) return {};
-  if (state === 'postponed') return { state: counts.value?.plannedInOrder ? ['waiting', 'retrying'] : 'retrying', planned: 'true' };
+  if (state === 'postponed') return { state: 'retrying', planned: 'true' };
   return state === 'retrying' ? { state, planned: 'false' } : { state };
 }
 
 /** The states of events, each with the length of its list. */
 export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
   const { query, all } = place.value;
-  const apart = counts.value && postponedApart(counts.value);
-  const c = apart && { ...apart, postponed: apart.postponed + (apart.plannedInOrder ?? 0) }; // the list of waiting events has those too
+  const c = counts.value && postponedApart(counts.value);
   const narrowed = replaced.some((name) => query.has(name)) || query.has('sort');
   const current = chosenState() || (query.get('exhausted') === 'true' ? 'exhausted' : narrowed ? undefined : '');
   const tab = (state: string, text: string | undefined, word: JSX.Element) => {

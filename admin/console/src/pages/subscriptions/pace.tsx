@@ -23,7 +23,6 @@ export function Pace({ sub }: { sub: Subscription }): JSX.Element | null {
           {p.earlierRunSeconds && p.earlierAt && <span class="dim">; it was {span(p.earlierRunSeconds * second)} <Ago at={p.earlierAt} /> ago</span>}
         </dd>
         <dt>Rate</dt><dd>{count(p.perMinute, 'event')} a minute</dd>
-        {p.postponed && <><dt>Postponed</dt><dd>{count(p.postponed, 'event')}, with {number(p.behindPostponed ?? 0)} more behind. The service’s log has the reason.</dd></>}
         {backlog && <><dt>Backlog</dt><dd>{backlog}</dd></>}
       </dl>
     </section>

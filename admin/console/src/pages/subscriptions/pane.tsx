@@ -168,7 +168,7 @@ function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
     ['Events addressed to', sub.consumers.join() !== sub.name && sub.consumers.join(', ')],
     ['Event types', (endpoint ? endpoint.eventTypes : (sub.eventTypes ?? [])).map((t) => (t === '*' ? 'all types' : t)).join(', ')],
     ['Kind', sub.kind !== 'owner' && 'Webhook queue: its result does not set an event’s status'],
-    ['Order', sub.holdOnFailure && 'An exhausted event holds its aggregate'],
+    ['Order', sub.ordered && 'One event of an aggregate at a time'],
     ['Fair by', sub.fairBy],
     ['Service', sub.service && <a class="link" href={link('subscriptions', { service: sub.service })}>{sub.service}</a>],
     ['Processes', number(sub.processes ?? 0)],

@@ -93,7 +93,6 @@ func (r *run) startProcess(ctx context.Context, s subscriber) error {
 		})
 	}
 	sub.Ordered = !s.unordered
-	sub.HoldOnFailure = s.holds
 	if s.slow {
 		sub.Concurrency = 8
 	}

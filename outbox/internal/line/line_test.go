@@ -1,4 +1,4 @@
-package hold_test
+package line_test
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
 //go:build full
 
-package hold_test
+package line_test
 
 import (
 	"context"

@@ -1,0 +1,157 @@
+package consume
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/meshtype"
+)
+
+// This file has a process's part in keeping order. The relay sends one message of an aggregate at a time, so a process
+// must only never run a message that may be out of date. Package outbox/internal/line has the protocol.
+
+// A lineMarks is what the relay says about a message's place in its line.
+type lineMarks struct {
+	isHead   bool // the relay sends no later event of the aggregate until this message has an outcome
+	followed bool // such events wait
+	returned bool
+}
+
+func lineMarksOf(header nats.Header) lineMarks {
+	if header.Get(wire.HeaderAfter) != wire.AfterNothing {
+		return lineMarks{}
+	}
+	return lineMarks{isHead: true, followed: header.Get(wire.HeaderFollowed) != "", returned: header.Get(wire.HeaderReturned) != ""}
+}
+
+// returnIfInDoubt gives the event back to its row unless it is surely its turn, and reports whether it did. The event's
+// failure record must be loaded.
+func (d *delivery) returnIfInDoubt(ctx context.Context) bool {
+	switch {
+	case !d.isInDoubt():
+		return false
+	case d.isCarried:
+		d.putBack(ctx)
+	default:
+		d.returnToRow(ctx, d.attempt)
+	}
+	return true
+}
+
+func (d *delivery) isInDoubt() bool {
+	status := ""
+	if d.record != nil && d.record.Generation == d.event.Generation && !d.carriesFunction {
+		status = d.record.Status
+	}
+	switch {
+	case !d.hasRow():
+		return false
+	case !d.line.isHead: // a refill's row is settled, and cannot take the event back
+		return d.r.sub.Ordered && d.msg.Headers().Get(wire.HeaderAfter) != wire.AfterAnything && !wire.IsRefillByRecord(&d.event, d.onReplaySubject(), status)
+	case !d.mayHaveBeenTaken():
+		return false
+	case d.run != nil: // any of its events may have crashed a process, unless the first has yet to succeed
+		return d.isCarried || status != meshtype.RecordFailed
+	}
+	return status == "" && d.r.sub.database(&d.event) == nil // a success would be in the record or the inbox
+}
+
+// mayHaveBeenTaken reports whether another delivery of the message may have run a handler.
+func (d *delivery) mayHaveBeenTaken() bool {
+	return d.isRepeat || d.interruptions != d.r.interruptions()
+}
+
+// returnToRow acks the message without a run. Unless attempt is 0, the relay sends the event again in its turn.
+func (d *delivery) returnToRow(ctx context.Context, attempt int) {
+	o := d.outcome()
+	o.Attempt = attempt
+	o.Code = wire.CodeReturned
+	o.Postponed = true
+	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: (*message).Ack})
+}
+
+// dropObsolete acks a message whose row has moved on. A line waits for an outcome even then.
+func (d *delivery) dropObsolete(ctx context.Context) {
+	if d.line.isHead {
+		d.returnToRow(ctx, 0)
+		return
+	}
+	d.finish(ctx, settlement{answer: (*message).Ack})
+}
+
+// handedBack lists the heads that this process has nak'd without a success. If their next delivery comes here, nobody
+// else has had them. Forgetting one is safe: it merely returns to its row, and so goes to the end of the stream.
+type handedBack struct {
+	mu   sync.Mutex
+	next map[nextDelivery]bool
+}
+
+type nextDelivery struct {
+	seq, number, interruptions uint64
+	stored                     int64
+}
+
+const maxHandedBack = 10_000
+
+func (d *delivery) deliveryNumbered(number uint64) nextDelivery {
+	return nextDelivery{d.meta.Sequence.Stream, number, d.interruptions, d.meta.Timestamp.UnixNano()}
+}
+
+// noteRepeat sets d.isRepeat for a message that has just arrived. A recreated durable delivers acked messages as new ones.
+func (d *delivery) noteRepeat() {
+	d.isRepeat = d.meta.Timestamp.Before(d.r.durableCreatedAt())
+	if d.meta.NumDelivered == 1 {
+		return
+	}
+	h, key := &d.r.handedBack, d.deliveryNumbered(d.meta.NumDelivered)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	d.isRepeat = d.isRepeat || !h.next[key]
+	delete(h.next, key)
+}
+
+// noteNak adds the message to handedBack if it was nak'd.
+func (d *delivery) noteNak() {
+	if !d.line.isHead || d.isRepeat || !d.msg.wasNakked() || d.record != nil && d.record.Status == meshtype.RecordFailed {
+		return
+	}
+	h := &d.r.handedBack
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.next == nil || len(h.next) == maxHandedBack {
+		h.next = map[nextDelivery]bool{}
+	}
+	h.next[d.deliveryNumbered(d.meta.NumDelivered+1)] = true
+}
+
+func (r *runner) durableCreatedAt() time.Time {
+	if created := r.durableCreated.Load(); created != nil {
+		return *created
+	}
+	return time.Time{}
+}
+
+// keepWhileHanging delays the retry of a head whose plain handler was abandoned and still runs, and reports whether it
+// did. The retry could succeed, and the abandoned handler would then write after later events.
+func (d *delivery) keepWhileHanging(ctx context.Context, s settlement) bool {
+	if !d.line.isHead || !d.abandoned.Load() || s.outcome.Exhausted || d.r.sub.database(&d.event) != nil || ctx.Err() != nil {
+		return false
+	}
+	if !s.outcome.Postponed && !d.isCarried { // the row shows the failure, and goes on waiting for this message
+		d.r.pool.outcomes.add(ctx, settlement{source: s.source, inbox: s.inbox, outcome: s.outcome})
+		s.source = ""
+	}
+	d.kept.Store(&s)
+	return true
+}
+
+// releaseKept passes on the settlement of keepWhileHanging once the handler has returned.
+func (d *delivery) releaseKept() {
+	if s := d.kept.Load(); s != nil && d.hasReturned.Load() && d.r.pool.outcomes.tryAdd(*s) {
+		d.kept.Store(nil)
+	}
+}

@@ -1,0 +1,43 @@
+alter table {{schema}}.outbox add column if not exists wait_since timestamptz;
+alter table {{schema}}.failure add column if not exists planned_in_order boolean not null default false;
+create or replace function {{schema}}.follow_failure() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+    kind text;
+begin
+    if tg_op = 'UPDATE' and new.status = 'failed' and new.next_retry_at is not null and new.wait_after >= array[new.generation, new.attempt] then
+        kind := new.wait_kind;
+    end if;
+    if tg_op = 'TRUNCATE' then
+        delete from {{schema}}.failure;
+    elsif tg_op = 'DELETE' then
+        delete from {{schema}}.failure where seq = old.seq;
+    elsif new.status not in ('failed', 'skipped') then
+        delete from {{schema}}.failure where seq = new.seq;
+    elsif (new.status, new.generation, new.attempt) is distinct from (old.status, old.generation, old.attempt)
+        or kind is not null and new.wait_since is not null
+            and (new.wait_kind, new.wait_after, new.error_message) is distinct from (old.wait_kind, old.wait_after, old.error_message) then
+        insert into {{schema}}.failure as f values (new.seq,
+            {{schema}}.error_fingerprint(new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''), coalesce(new.error_message, '')),
+            new.status = 'skipped', coalesce(new.tracked_status = 'redeliver', false) and new.next_retry_at is not null, new.next_retry_at,
+            -- A replay has deleted the row that had the time of the first failure.
+            least(new.updated_at, (select min(a.started_at + a.duration_ms * interval '1 ms') from {{schema}}.outbox_attempt a
+                where new.generation > 0 and a.event_id = new.id and a.generation < new.generation and a.error_code <> '')),
+            new.updated_at, new.created_at,
+            new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
+            {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message),
+            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is null,
+            coalesce(kind in ('postponed', 'cancelled'), false) and new.wait_since is not null)
+        on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
+            next_retry_at = excluded.next_retry_at, failed_at = excluded.failed_at, error_code = excluded.error_code,
+            variant = excluded.variant, error_text = excluded.error_text, planned = excluded.planned, planned_in_order = excluded.planned_in_order,
+            -- An event that has only been postponed has not been failing.
+            first_failed_at = case when f.planned and old.retry_count = 0 and new.retry_count > 0 then excluded.first_failed_at else f.first_failed_at end;
+    elsif new.error_message is distinct from old.error_message then -- an erasure
+        update {{schema}}.failure set error_text = {{schema}}.error_searchable(new.error_message) where seq = new.seq;
+    end if;
+    return null;
+end $$;
+
+drop index if exists {{schema}}.outbox_line, {{schema}}.outbox_held;
+alter table {{schema}}.outbox drop column if exists place, drop column if exists passed_in;
+alter table {{schema}}.meta drop column if exists ordered_consumers;
