@@ -4162,6 +4162,7 @@ components:
         floor: {type: integer, format: int64}
         paused: {type: boolean}
         pausedUntil: {type: string, format: date-time}
+        ordered: {type: boolean, description: 'it gets the events of an aggregate one at a time, and an exhausted one holds the rest until it is replayed with success or skipped'}
         fairBy: {type: string, description: the header whose values are served in turn}
         tenants: {type: array, description: 'the ten tenants with the most events that wait for their turn, in all outboxes', items: {$ref: '#/components/schemas/TenantEvents'}}
         slotHolders: {type: array, description: 'with fairBy: the ten tenants with the most handlers that have run for over a second; not in a list', items: {$ref: '#/components/schemas/TenantEvents'}}

@@ -3930,6 +3930,9 @@ type Subscription struct {
 	Lag  int    `json:"lag"`
 	Name string `json:"name"`
 
+	// Ordered it gets the events of an aggregate one at a time, and an exhausted one holds the rest until it is replayed with success or skipped
+	Ordered bool `json:"ordered,omitempty,omitzero"`
+
 	// Pace not in a list; absent for webhooks
 	Pace *Pace `json:"pace,omitempty"`
 

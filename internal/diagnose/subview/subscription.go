@@ -32,6 +32,7 @@ func Of(s *mesh.SubscriptionState, parked map[string]int) client.Subscription {
 		to.Paused = d.Paused
 		to.PausedUntil = d.PausedUntil.UTC()
 		to.PausedBy = PausedBy(s)
+		to.Ordered = d.Ordered
 		to.FairBy = d.FairBy
 		if d.FairQueue != nil {
 			for _, t := range d.FairQueue.Tenants {
