@@ -290,7 +290,6 @@ func TestProblemsOfSubscribersAlertOnce(t *testing.T) {
 		p.relay()
 		holding := returning("ledger", mesh.Permanent(errors.New("closed")))
 		holding.Ordered = true
-		holding.HoldOnFailure = true
 		p.Handle(holding, mesh.Handle(mesh.RawRoute("billing", "renamed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 		_, stop := p.Handle(returning("mail", nil))
 		p.AwaitStatus(p.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)

@@ -20,7 +20,7 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 	sub := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the bank is down"))
 	})
-	sub.Ordered, sub.HoldOnFailure = true, true
+	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("ledger")
@@ -33,7 +33,7 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 		"/events/" + follower:    {`"held":true`, `"heldBy":"` + head},
 		"/events?status=pending": {`"held":true`, `"heldBy":"` + head},
 		"/overview":              {e.AggregateID + " is held in ledger.", "events show " + head},
-		"/subscriptions":         {`"holdOnFailure":true`},
+		"/subscriptions":         {`"ordered":true`},
 		"/subscriptions/ledger":  {`"held":true`, `"eventId":"` + head, `"blocked":1`},
 		"/trace/" + follower:     {`"state":"held"`, "held behind event " + head},
 	} {

@@ -95,7 +95,7 @@ func TestCountsEqualListsWhileEventsWait(t *testing.T) {
 	slow, inOrder, held := w.on("slow"), w.on("in-order"), w.on("held")
 	slow.Concurrency = 1
 	inOrder.Ordered = true
-	held.Ordered, held.HoldOnFailure = true, true
+	held.Ordered = true
 	retried := mesh.Handle(mesh.RawRoute("retried", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
 	})

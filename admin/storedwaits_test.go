@@ -51,7 +51,7 @@ func shipping(delay time.Duration) mesh.Subscription {
 	return sub
 }
 
-func TestOrderedPostponementsAreListedAndKeepTheirStates(t *testing.T) {
+func TestOrderedPostponementsAreListedLikeOthers(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		o.Handle(shipping(20 * time.Second))
@@ -60,24 +60,23 @@ func TestOrderedPostponementsAreListedAndKeepTheirStates(t *testing.T) {
 		for query, want := range map[string]string{
 			"state=waiting&state=retrying&planned=true":         "failed2 new2 failed1 new1",
 			"state=waiting&state=retrying&planned=true&limit=1": "failed2 new2 failed1 new1",
-			"state=waiting&planned=true":                        "new2 new1",
-			"state=waiting":                                     "new1 new2 new1",
-			"state=retrying":                                    "failed2 broken failed1",
-			"planned=false":                                     "broken",
+			"state=waiting":  "new1",
+			"state=retrying": "failed2 broken new2 failed1 new1",
+			"planned=false":  "broken",
 		} {
 			if got := strings.Join(o.listed(query), " "); got != want {
 				t.Errorf("%s lists %q, want %q", query, got, want)
 			}
 		}
-		for i, want := range []string{"waiting postponed_in_order ", "retrying postponed_in_order not paid yet"} {
+		for i, want := range []string{"retrying postponed not paid yet", "retrying postponed not paid yet"} {
 			e := look[client.EventDetail](o, "/events/"+ids[i])
 			if got := fmt.Sprint(e.State, " ", e.WaitReason.Code, " ", e.ErrorMessage); got != want || e.WaitReason.Since.IsZero() {
 				t.Errorf("event %d is %q since %s, want %q", i, got, e.WaitReason.Since, want)
 			}
 		}
 		c := look[client.EventCounts](o, "/event-counts")
-		if got, want := [4]int{c.Waiting, c.PlannedInOrder, c.Retrying, c.Planned}, [4]int{3, 2, 3, 2}; got != want {
-			t.Errorf("waiting, of these postponed, retrying, of these postponed: got %v, want %v", got, want)
+		if got, want := [3]int{c.Waiting, c.Retrying, c.Planned}, [3]int{1, 5, 4}; got != want {
+			t.Errorf("waiting, retrying, of these postponed: got %v, want %v", got, want)
 		}
 		p := post[client.BatchPreview](o, "/events/skip-batch", `{"dryRun":true,"filter":{"state":["waiting","retrying"],"planned":true}}`)
 		if p.Total != 4 || p.Planned != 4 {

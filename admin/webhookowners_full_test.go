@@ -223,9 +223,7 @@ func TestNewOwnerTakesOverFromAnEndpointByAMove(t *testing.T) {
 func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	t.Parallel()
 	o := newOwnerSwap(t)
-	holding := o.inGo("pay")
-	holding.HoldOnFailure = true
-	_, stop := o.Handle(holding)
+	_, stop := o.Handle(o.inGo("pay"))
 	head := o.write("pay", "bad", "1")
 	o.AwaitStatus(head, outbox.StatusFailed)
 	held := o.write("pay", "good", "1")
@@ -236,7 +234,7 @@ func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	stop = runEndpoints(t, o.Env)
 	free := o.write("pay", "good", "2")
 	o.AwaitStatus(free, outbox.StatusDispatched)
-	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable(e.Subscription)); err != nil || !d.HoldOnFailure {
+	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable(e.Subscription)); err != nil || !d.Ordered {
 		t.Fatalf("the endpoint's durable is %+v, error %v; want it to hold", d, err)
 	}
 	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), head, outbox.Action{By: "ann"}); err != nil {
@@ -251,21 +249,4 @@ func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	stop()
 	o.remove(e)
 	o.create("", 422)
-}
-
-func TestReturningOwnerKeepsTheHoldOfTheEndpoint(t *testing.T) {
-	t.Parallel()
-	o := newOwnerSwap(t)
-	_, stop := o.Handle(o.inGo("pay"))
-	o.removeGo(stop)
-	e := o.create(`,"ordered":true`, 201)
-	if err := o.m.SetSubscription(t.Context(), e.Subscription, mesh.Settings{HoldOnFailure: new(true)}, 0); err != nil {
-		t.Fatal(err)
-	}
-	o.remove(e)
-	o.Handle(o.inGo("pay"))
-	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
-	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable("payments")); err != nil || !d.HoldOnFailure {
-		t.Errorf("the durable is %+v, error %v; want it to hold", d, err)
-	}
 }

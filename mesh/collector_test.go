@@ -90,28 +90,24 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 }
 
 // Messages that nobody takes are pending, and an ordered subscription tells who is active.
-func TestMetricsTellLagAndTheActiveProcess(t *testing.T) {
+func TestMetricsTellLag(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
 		<-ctx.Done()
 		return ctx.Err()
 	})
-	s.Ordered = true
 	s.Concurrency = 1
 	a := e.mesh(mesh.Config{DrainTimeout: time.Millisecond})
 	p := e.handleOn(a, s)
 	for range 20 {
 		e.publish(e.event("orders"))
 	}
-	const active = `jetmesh_ordered_lease_held{subscription="orders"}`
-	await(t, "one process to be active, with a lag", func() bool {
+	await(t, "the lag", func() bool {
 		got := promtest.Gather(t, p.Collector())
-		return got[active] == 1 && got[`jetmesh_handlers_running{subscription="orders"}`] == 1 &&
+		return got[`jetmesh_handlers_running{subscription="orders"}`] == 1 &&
 			got[`jetmesh_subscription_pending_messages{subscription="orders"}`]+got[`jetmesh_subscription_ack_pending_messages{subscription="orders"}`] == 20
 	})
-	b := e.handleOn(e.mesh(mesh.Config{DrainTimeout: time.Millisecond}), s)
-	await(t, "the other one to stand by", func() bool { v, ok := promtest.Gather(t, b.Collector())[active]; return ok && v == 0 })
 }
 
 // Events may have any types: series are of what is registered.

@@ -17,8 +17,7 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	_, fail := script(mesh.Permanent(errBoom))
-	inOrder := with(orders(fail), func(s *mesh.Subscription) { s.Ordered = true })
-	p := e.handle(inOrder, mesh.Handle(mesh.RawRoute("mail", ordered), fail))
+	p := e.handle(orders(fail), mesh.Handle(mesh.RawRoute("mail", ordered), fail))
 	events := append(e.publishMany(2, "orders"), e.publishMany(1, "mail")...)
 	for _, ev := range events {
 		e.awaitFinal(ev.ID)
@@ -60,9 +59,9 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 		want      mesh.Ended
 		err       error
 		left      int // failures in the view
-		inBuckets int // records, decisions and leases
+		inBuckets int // records and decisions
 	}{
-		{"orders", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, nil, 3, 4}, // the old name
+		{"orders", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, nil, 3, 3}, // the old name
 		{"sales", mesh.RemoveOptions{Forget: true}, mesh.Ended{Records: 2, DeadLetters: 2}, nil, 1, 1},
 		{"sales", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, mesh.ErrNoSubscription, 1, 1},
 		{"mail", mesh.RemoveOptions{}, mesh.Ended{}, nil, 1, 1},

@@ -78,7 +78,6 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	mailed, mail := script(results...)
 	one := func(s *mesh.Subscription) { s.Concurrency = 1 }
 	letters := with(mesh.Handle(mesh.RawRoute("mail", ordered), mail), func(s *mesh.Subscription) {
-		s.Ordered = true
 		s.Backoff = orders(nil).Backoff
 	})
 	e.handleOn(m, with(letters, one))

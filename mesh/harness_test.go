@@ -77,6 +77,8 @@ var testLog = func() zerolog.Logger {
 
 // An env is a server with the streams of a mesh, seen with the eyes of an operator.
 type env struct {
+	asHeads bool // publish marks messages as a relay does for an ordered subscription
+
 	mesh.Names
 	t       testing.TB
 	connect func(...nats.Option) (*nats.Conn, error) // as a service does
@@ -201,7 +203,11 @@ func (e *env) event(consumer string) mesh.Event {
 // publish stores an event as a relay does and returns its place in the stream.
 func (e *env) publish(ev mesh.Event) uint64 {
 	e.t.Helper()
-	return e.store(ev.Message(e.EventSubject(ev.Consumer, ev.Type), ev.MsgID()))
+	msg := ev.Message(e.EventSubject(ev.Consumer, ev.Type), ev.MsgID())
+	if e.asHeads {
+		msg.Header.Set(wire.HeaderAfter, wire.AfterNothing)
+	}
+	return e.store(msg)
 }
 
 // store publishes a message that has an id until it is acked.

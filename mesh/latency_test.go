@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -181,45 +180,5 @@ func TestFailureLeavesItsSlotButCountsAsTakenUntilItsRecordIsStored(t *testing.T
 	}
 	if most := g.most.Load(); most > 2 || len(g.started) != len(events)-1 {
 		t.Errorf("%d handlers at once, %d in all", most, len(g.started)+1)
-	}
-}
-
-// The first followers stay in memory. The others are read again, many in one round trip.
-//
-//test:race
-func TestFollowersOfAnOrderedAggregateAreFetchedAhead(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	events := e.publishAtOnce(280, func(i int) mesh.Event {
-		ev := e.eventOf("o")
-		ev.Payload = bytes.Repeat([]byte{byte(i)}, 32<<10)
-		return ev
-	})
-	again, err := e.js.Conn().SubscribeSync("$JS.API.STREAM.MSG.GET." + e.EventsStream())
-	if err != nil {
-		t.Fatal(err)
-	}
-	g, r := newGate(), newRuns()
-	sub := inOrder(r.around(g.handle))
-	sub.AckWait = time.Hour
-	reads := &overlap{request: "STREAM.MSG.GET.", answer: "stream_msg_get_response"}
-	e.handleOn(e.distant(50*time.Millisecond, nats.SetCustomDialer(reads)), sub)
-	e.publish(e.eventOf("other"))
-	await(t, "the aggregate behind the followers", func() bool { return len(g.started) == 2 })
-	close(g.open)
-	e.awaitSettled("orders", uint64(len(events)+1))
-	if !slices.Equal(r.of("o"), ids(events)) || r.overlaps > 0 {
-		t.Fatalf("%d overlaps, handled %v", r.overlaps, r.of("o"))
-	}
-	for len(g.started) > 0 {
-		if d := <-g.started; d.AggregateID == "o" {
-			if !bytes.Equal(d.Data, events[0].Payload) {
-				t.Errorf("event %s has another payload", d.ID)
-			}
-			events = events[1:]
-		}
-	}
-	if n, _, _ := again.Pending(); n > 100 || reads.add(0) < 10 {
-		t.Errorf("%d messages were read again, at most %d in a round trip", n, reads.add(0))
 	}
 }

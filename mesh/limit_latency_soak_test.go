@@ -39,6 +39,7 @@ func BenchmarkLimitAtADistance(b *testing.B) {
 			sub := orders(handle)
 			sub.Limit = mesh.Limit{Concurrency: 3}
 			sub.Ordered = c.ordered
+			e.asHeads = c.ordered
 			e.bind(sub)
 			e.publishAtOnce(6000, func(int) mesh.Event { return e.event("orders") })
 			var processes []*process

@@ -35,7 +35,6 @@ type settings struct {
 	Drain       time.Duration // default 30s
 	Together    int           // so many handlers run, if they can, when one of them kills the process; default 1
 	Tame        bool          // "kill" succeeds
-	Ordered     bool
 	AckWait     time.Duration // default ackWait
 	Point       string        // where the process kills itself,
 	Hit         int           // the nth time it gets there, from 1
@@ -126,7 +125,6 @@ func serviceMain(text string) error {
 	sub.AckWait = cmp.Or(s.AckWait, ackWait)
 	sub.Concurrency = max(s.Concurrency, 1)
 	sub.MaxAttempts = s.MaxAttempts
-	sub.Ordered = s.Ordered
 	m.Handle(sub)
 	return m.Run(ctx)
 }

@@ -39,6 +39,7 @@ func TestSuspectsRunOneAfterTheOtherAndHoldUpNobody(t *testing.T) {
 				return nil
 			}))
 			sub.Ordered = mode == "ordered"
+			e.asHeads = sub.Ordered
 			if mode == "limited" {
 				sub.Limit = mesh.Limit{Concurrency: 2, Rate: 100}
 			}

@@ -79,15 +79,12 @@ func (e *env) requests(subs ...mesh.Subscription) map[string][2]time.Duration {
 	return got
 }
 
-// A thousand subscriptions at rest cost the server next to nothing, if each has a request for messages there that lives long. What an
-// ordered one has asked for must be over before another process can have its lease.
+// A thousand subscriptions at rest cost the server next to nothing, if each has a request for messages there that lives long.
 func TestRequestsForMessagesLiveLong(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	inOrder := mesh.Handle(mesh.RawRoute("stock", ordered), nothing)
-	inOrder.Ordered = true
-	want := map[string][2]time.Duration{"own_orders": {30 * time.Second, 15 * time.Second}, "own_stock": {5 * time.Second, 2500 * time.Millisecond}}
-	if got := e.requests(orders(nothing), inOrder); !maps.Equal(got, want) {
+	want := map[string][2]time.Duration{"own_orders": {30 * time.Second, 15 * time.Second}}
+	if got := e.requests(orders(nothing)); !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }

@@ -88,17 +88,16 @@ func TestDeployTurnsOrderOn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
 	dir := t.TempDir()
-	for _, want := range []struct{ ordered, hold bool }{{false, false}, {true, false}, {true, true}} {
+	for _, ordered := range []bool{false, true} {
 		subs := orders(nil)
-		subs[0].Ordered = want.ordered
-		subs[0].HoldOnFailure = want.hold
+		subs[0].Ordered = ordered
 		id := s.write()
 		i := s.start("shop", embedded.Config{Dir: dir, Subscriptions: subs}).awaitActive()
 		s.AwaitStatus(id, "dispatched")
 		i.operate(func(m *mesh.Mesh) error {
 			list, err := m.Durables(t.Context())
-			if len(list) != 1 || list[0].Ordered != want.ordered || list[0].HoldOnFailure != want.hold {
-				t.Errorf("the durables are %+v, want one with %+v", list, want)
+			if len(list) != 1 || list[0].Ordered != ordered {
+				t.Errorf("the durables are %+v, want one with Ordered %t", list, ordered)
 			}
 			return err
 		})

@@ -182,7 +182,6 @@ func TestSettleLeavesHeldEventsUntilTheyAreFree(t *testing.T) {
 		return nil
 	})
 	sub.Ordered = true
-	sub.HoldOnFailure = true
 	env.Handle(sub)
 	event := mesh.Event{Consumer: "mail", Type: "due"}
 	head, second, third := env.Write(event), env.Write(event), env.Write(event)

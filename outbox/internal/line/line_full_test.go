@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -17,7 +16,6 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/hold"
 )
 
 func TestOneBulkReplayAfterAnOutageLeavesEveryAggregateInOrder(t *testing.T) {
@@ -25,15 +23,12 @@ func TestOneBulkReplayAfterAnOutageLeavesEveryAggregateInOrder(t *testing.T) {
 	e.setFails(func(string, int) error { return errDown })
 	e.relay()
 	e.handle()
-	for round := 1; round <= 2; round++ { // the first round is in the stream when its heads are exhausted
+	for round := 1; round <= 2; round++ {
 		for a := range 20 {
 			e.write(fmt.Sprint("a", a), 10)
 		}
 		e.awaitRows(exhausted, 20)
 		e.awaitRows(held, round*200-20)
-	}
-	if n := len(e.rows(held + ` and published_at is null`)); n < 200 {
-		t.Errorf("%d held events were never published, want the 200 that followed a dead letter", n)
 	}
 	meshtest.Await(t, "a durable without unacked messages", func() bool {
 		s, err := e.mesh.Subscription(t.Context(), "ledger")
@@ -51,13 +46,13 @@ func TestOneBulkReplayAfterAnOutageLeavesEveryAggregateInOrder(t *testing.T) {
 	}
 }
 
-func TestMoreHeldEventsThanAPageFollowInOrder(t *testing.T) {
+func TestThousandsOfHeldEventsFollowInOrder(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(2)
 	for range 11 {
-		e.write("a", hold.PageSize/10)
+		e.write("a", 200)
 	}
-	e.awaitRows(held, 1+11*hold.PageSize/10)
+	e.awaitRows(held, 1+11*200)
 	if row, _ := e.Row(e.write("a", 1)[0]); row.Held && row.HeldBy != ids[0] {
 		t.Errorf("the last event is held by %q, want %s", row.HeldBy, ids[0])
 	}
@@ -125,7 +120,7 @@ func TestOnlySettlingTheHeadReleasesItsFollowers(t *testing.T) {
 	e.expectBooked("a", 4, 5, 6, 7)
 }
 
-func TestPassedDeadLetterHoldsOnceTheLaterRowsArePurged(t *testing.T) {
+func TestSkippedEventThatIsReplayedAndExhaustedHoldsLaterOnes(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(2)
 	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
@@ -134,12 +129,8 @@ func TestPassedDeadLetterHoldsOnceTheLaterRowsArePurged(t *testing.T) {
 	e.replay(ids[0])
 	e.awaitRows(exhausted, 1)
 	e.write("a", 1)
-	e.AwaitCount(outbox.StatusDispatched, 2)
-	_, err = e.Pool.Exec(t.Context(), `delete from mesh.outbox where status = 'dispatched'`)
-	e.must(err)
-	e.write("a", 1)
 	e.awaitRows(held, 1)
-	e.expectBooked("a", 2, 3)
+	e.expectBooked("a", 2)
 }
 
 func TestGiveUpSkipsTheHeadLast(t *testing.T) {
@@ -185,7 +176,7 @@ func TestPublishedEventsFollowInOrderAfterAnOutage(t *testing.T) {
 	e.setFails(func(string, int) error { return errDown })
 	publish(5) // history
 	e.relay()
-	e.Handle(holding(mesh.Handle(topic.Subscriber("ledger", mesh.FromOldest), e.book)))
+	e.Handle(inOrder(mesh.Handle(topic.Subscriber("ledger", mesh.FromOldest), e.book)))
 	e.awaitRows(exhausted, 10)
 	publish(5)
 	e.awaitRows(held, 90)
@@ -222,33 +213,28 @@ func TestAnotherOutboxWithTheSameAggregateIsNotHeld(t *testing.T) {
 	e.expectBooked("a", 101, 102)
 }
 
-func TestSwitchingTheOptionOffLetsHeldEventsGoOn(t *testing.T) {
-	for _, ordered := range []bool{true, false} {
-		t.Run(fmt.Sprint("ordered=", ordered), func(t *testing.T) {
-			e := newEnv(t)
-			e.failAt("a", 1)
-			plain := e.subscription()
-			plain.Ordered, plain.HoldOnFailure = false, false
-			e.Handle(plain)
-			meshtest.Await(t, "the durable", func() bool { s, _ := e.mesh.Subscription(t.Context(), "ledger"); return s.Floor != nil })
-			e.must(e.mesh.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(true), HoldOnFailure: new(true)}, 0))
-			e.relay()
-			e.write("a", 2)
-			e.awaitRows(held, 1)
-			e.write("a", 1)
-			e.awaitRows(held, 2)
-			e.must(e.mesh.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: &ordered, HoldOnFailure: new(false)}, 0))
-			e.write("a", 1)
-			e.AwaitCount(outbox.StatusDispatched, 3)
-			if ordered {
-				e.expectBooked("a", 2, 3, 4)
-			}
-		})
-	}
+func TestOrderIsSwitchedOnAndOffWithoutADeploy(t *testing.T) {
+	e := newEnv(t)
+	e.setFails(func(_ string, n int) error { return map[int]error{1: errDown}[n] })
+	plain := e.subscription()
+	plain.Ordered = false
+	e.Handle(plain)
+	e.relay()
+	e.write("before", 1)
+	e.awaitRows(exhausted, 1)
+
+	e.must(e.mesh.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(true)}, 0))
+	e.write("a", 3)
+	e.awaitRows(held, 2)
+	e.AwaitStatus(e.write("before", 1)[0], outbox.StatusDispatched) // its exhausted event holds nothing
+
+	e.must(e.mesh.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(false)}, 0))
+	e.write("a", 1)
+	e.AwaitCount(outbox.StatusDispatched, 4)
 }
 
-// A stored message may name no predecessor.
-func TestMessageWithoutAPredecessorIsReturned(t *testing.T) {
+// It may have been sent before the subscriber became ordered.
+func TestMessageWithoutTheRelaysMarkIsReturned(t *testing.T) {
 	e := newEnv(t)
 	ids, stop := e.start(1)
 	stop()
@@ -345,33 +331,6 @@ func TestReplayAtAnotherOutboxKeepsTheDeadLetter(t *testing.T) {
 	e.must(err)
 	e.awaitAcks()
 	e.expectBooked("a", 1)
-}
-
-func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
-	e := newEnv(t)
-	refused := func(err error, want string) {
-		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got error %v, want one with %q", err, want)
-		}
-	}
-	run := func(s mesh.Subscription) error {
-		m, err := mesh.New(e.NC, e.Mesh)
-		e.must(err)
-		m.Handle(s)
-		return m.Run(t.Context())
-	}
-	set := func(name string) error {
-		return e.mesh.SetSubscription(t.Context(), name, mesh.Settings{HoldOnFailure: new(true)}, 0)
-	}
-	unordered, ordered := e.subscription(), e.subscription()
-	unordered.Ordered = false
-	ordered.HoldOnFailure = false
-	refused(run(unordered), "true if HoldOnFailure is set")
-
-	e.must(e.mesh.Place(t.Context(), ordered, mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
-	refused(set("mail"), "set Ordered")
-	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
 }
 
 func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {

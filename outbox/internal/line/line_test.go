@@ -1,9 +1,6 @@
 package line_test
 
 import (
-	"errors"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,31 +10,14 @@ import (
 	"jetmesh/outbox"
 )
 
-func TestHeadIsNotReplacedWhileItHoldsEvents(t *testing.T) {
+func TestEditTakesThePlaceOfItsOriginal(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(3)
-	replace := func(id string) error {
-		_, err := e.op.Replace(t.Context(), id, outbox.Edit{Payload: []byte("10")}, outbox.Action{})
-		return err
-	}
-	if err := replace(ids[0]); !errors.As(err, new(*outbox.StateError)) || !strings.Contains(err.Error(), "skip it, then edit") {
-		t.Fatalf("replacing the head: %v, want a StateError with the remedy", err)
-	}
-	if got := e.rows(unsettled); !slices.Equal(got, ids) {
-		t.Fatalf("unsettled after the refusal: %v, want %v", got, ids)
-	}
-	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
-	e.must(errors.Join(err, replace(ids[0])))
+	_, err := e.op.Replace(t.Context(), ids[0], outbox.Edit{Payload: []byte("10")}, outbox.Action{})
+	e.must(err)
+	e.write("a", 1)
 	e.awaitRows(unsettled, 0)
-	e.expectBooked("a", 2, 3, 10)
-
-	e.failAt("b", 1)
-	alone := e.write("b", 1)[0]
-	e.awaitRows(exhausted, 1)
-	e.must(replace(alone))
-	e.write("b", 1)
-	e.awaitRows(unsettled, 0)
-	e.expectBooked("b", 10, 2)
+	e.expectBooked("a", 10, 2, 3, 4)
 }
 
 func TestRowsRestoreTheHoldAfterNATSIsWiped(t *testing.T) {
@@ -63,9 +43,7 @@ func TestHoldSurvivesAPauseAndAMove(t *testing.T) {
 	_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, outbox.MoveOptions{NoInbox: true})
 	e.must(err)
 	moved := e.subscription()
-	// The durable has it.
 	moved.Name = "books"
-	moved.HoldOnFailure = false
 	e.Handle(moved)
 	e.relay()
 	e.write("a", 1)

@@ -10,14 +10,19 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func TestMain(m *testing.M) {
+	natsd.MaybeChildMain()
+	tier.MaybeChildMain()
 	meshtest.Tuning.Lease = 15 * time.Second
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }
@@ -40,6 +45,12 @@ func newEnv(t *testing.T) *env {
 	return envOf(t, meshtest.New(t))
 }
 
+// onFakeTime runs a test in which sleeps cost no time.
+func onFakeTime(t *testing.T, test func(*testing.T, *env)) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) { test(t, envOf(t, meshtest.New(t))) })
+}
+
 func envOf(t *testing.T, base *meshtest.Env) *env {
 	m, err := mesh.New(base.NC, base.Mesh)
 	if err != nil {
@@ -56,7 +67,7 @@ func (e *env) must(err error) {
 }
 
 func (e *env) subscription() mesh.Subscription {
-	return holding(mesh.Handle(mesh.Route[int]{Consumer: "ledger", Type: mesh.AnyType}, e.book))
+	return inOrder(mesh.Handle(mesh.Route[int]{Consumer: "ledger", Type: mesh.AnyType}, e.book))
 }
 
 func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
@@ -67,15 +78,12 @@ func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
 			return err
 		}
 	}
-	if !slices.Contains(e.booked[d.AggregateID], d.Data) { // the order is that of first successes
-		e.booked[d.AggregateID] = append(e.booked[d.AggregateID], d.Data)
-	}
+	e.booked[d.AggregateID] = append(e.booked[d.AggregateID], d.Data)
 	return nil
 }
 
-func holding(s mesh.Subscription) mesh.Subscription {
+func inOrder(s mesh.Subscription) mesh.Subscription {
 	s.Ordered = true
-	s.HoldOnFailure = true
 	s.MaxAttempts = 2
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 5 * time.Millisecond}
 	return s
@@ -83,6 +91,21 @@ func holding(s mesh.Subscription) mesh.Subscription {
 
 func (e *env) handle() (stop func()) {
 	_, stop = e.Handle(e.subscription())
+	return stop
+}
+
+// handleAfter starts a process whose handler calls before, and books the event unless that fails.
+func (e *env) handleAfter(before func(context.Context, mesh.Delivery[int]) error, change ...func(*mesh.Subscription)) (stop func()) {
+	sub := inOrder(mesh.Handle(mesh.Route[int]{Consumer: "ledger", Type: mesh.AnyType}, func(ctx context.Context, d mesh.Delivery[int]) error {
+		if err := before(ctx, d); err != nil {
+			return err
+		}
+		return e.book(ctx, d)
+	}))
+	for _, set := range change {
+		set(&sub)
+	}
+	_, stop = e.Handle(sub)
 	return stop
 }
 

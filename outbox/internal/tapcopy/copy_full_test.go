@@ -135,7 +135,7 @@ func TestExhaustedCopyHoldsItsAggregateUntilItsReplay(t *testing.T) {
 		}
 		return stats.handle(ctx, d)
 	}))
-	tap.Ordered, tap.HoldOnFailure = true, true
+	tap.Ordered = true
 	e.start(owner(), tap)
 	e.relay()
 	e.write(1, 3)

@@ -16,9 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -105,18 +103,16 @@ func stored(t *testing.T, m *mesh.Mesh, consumer string) map[string][]int64 {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ev, err := mesh.ParseMessage(msg.Header, msg.Data)
-		if err != nil {
-			t.Fatal(err)
+		for _, ev := range wire.EventsOf(msg.Header, msg.Data) {
+			var n int64
+			if err := json.Unmarshal(ev.Payload, &n); err != nil {
+				t.Fatal(err)
+			}
+			if !seen[ev.ID] && ev.Consumer == consumer {
+				got[ev.AggregateID] = append(got[ev.AggregateID], n)
+			}
+			seen[ev.ID] = true
 		}
-		var n int64
-		if err := json.Unmarshal(ev.Payload, &n); err != nil {
-			t.Fatal(err)
-		}
-		if !seen[ev.ID] && ev.Consumer == consumer {
-			got[ev.AggregateID] = append(got[ev.AggregateID], n)
-		}
-		seen[ev.ID] = true
 	}
 	return got
 }
@@ -264,7 +260,7 @@ func TestPublishErrorsKeepTheOrderOfAnAggregate(t *testing.T) {
 	w.check(t, m)
 }
 
-// An event that the server refuses for ever is parked and lets its followers go on; one whose
+// An event that the server refuses for ever is parked, and holds its followers; one whose
 // duplicate has to be verified does not lose its place.
 func TestParkedAndDoubledRowsOfAnAggregate(t *testing.T) {
 	t.Parallel()
@@ -290,14 +286,18 @@ func TestParkedAndDoubledRowsOfAnAggregate(t *testing.T) {
 	if _, err := m.JetStream().PublishMsg(t.Context(), other.Message(m.Names.EventSubject(other.Consumer, other.Type), other.MsgID())); err != nil {
 		t.Fatal(err)
 	}
-	env.Write(numbered(0, ""), numbered(1, "taken"), numbered(2, ""), numbered(3, "refused"), numbered(4, ""))
+	written := env.Write(numbered(0, ""), numbered(1, "taken"), numbered(2, ""), numbered(3, "refused"), numbered(4, ""))
 	// What was written under a larger limit than the server has now.
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set payload = convert_to(repeat('1', 1100000), 'UTF8') where idempotency_key = 'refused'`); err != nil {
 		t.Fatal(err)
 	}
 	env.Relay(outbox.RelayConfig{MaxInFlight: 1})
-	env.AwaitCount(outbox.StatusDispatched, 4)
+	env.AwaitCount(outbox.StatusDispatched, 3)
 	env.AwaitCount(outbox.StatusFailed, 1)
+	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Skip(t.Context(), written[3].Row.ID, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitCount(outbox.StatusDispatched, 4)
 	if got := stored(t, m, "orders")["O-1"]; !slices.Equal(got, []int64{0, 1, 2, 4}) {
 		t.Errorf("the stream holds %v, want 0, 1, 2, 4", got)
 	}
@@ -331,12 +331,12 @@ func TestSkippedHeadLetsItsFollowersGoOn(t *testing.T) {
 	other := meshtest.Event("orders")
 	other.AggregateID = "O-2"
 	env.AwaitStatus(env.Write(other)[0].Row.ID, outbox.StatusDispatched)
-	meshtest.Await(t, "two followers to wait", func() bool {
+	meshtest.Await(t, "the blocked aggregate", func() bool {
 		blocked, err := m.Blocked(t.Context(), "orders")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return len(blocked) == 1 && blocked[0].Head.EventID == head && blocked[0].Followers == 2
+		return len(blocked) == 1 && blocked[0].Head.EventID == head
 	})
 	op := outbox.Operator{DB: env.Pool, Mesh: m}
 	if _, err := op.Skip(t.Context(), head, outbox.Action{By: "anna", Reason: "sent by mail"}); err != nil {
@@ -348,55 +348,4 @@ func TestSkippedHeadLetsItsFollowersGoOn(t *testing.T) {
 	if row, _ := env.Row(head); row.Status != outbox.StatusSkipped || s.Has(head) {
 		t.Errorf("the head is %s", row.Status)
 	}
-}
-
-// A decision is stored before the record that states it. A runner that hears of the one and looks at the other in between looks again.
-func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) { skipHeadWithALateRecord(t, false) }
-
-// A bulk skip closes its decision as soon as it has stored the record.
-func TestSkippedHeadIsNoticedWhenItsDecisionClosesAtOnce(t *testing.T) {
-	skipHeadWithALateRecord(t, true)
-}
-
-func skipHeadWithALateRecord(t *testing.T, closes bool) {
-	t.Parallel()
-	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		env := meshtest.New(t)
-		env.Relay(outbox.RelayConfig{})
-		var s fixture.Sink
-		m, _ := env.Handle(blockedByBad(&s))
-		bad := meshtest.Event("orders")
-		bad.Payload = []byte(`"bad"`)
-		written := env.Write(bad, meshtest.Event("orders"))
-		head := written[0].Row.ID
-		env.AwaitStatus(head, outbox.StatusFailed)
-		rec, _, err := m.Record(t.Context(), "orders", head)
-		if err != nil {
-			t.Fatal(err)
-		}
-		rec.Generation++
-		rec.Status = mesh.RecordSkipped
-		rec.NextRetryAt = time.Time{}
-		rec.UpdatedAt = time.Now()
-		store := func(key string, value any) {
-			t.Helper()
-			data, err := json.Marshal(value)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, err := m.JetStream().Publish(t.Context(), "$KV."+m.Names.FailuresBucket()+"."+key, data); err != nil {
-				t.Fatal(err)
-			}
-		}
-		decision := ledger.Decision{Subscription: "orders", EventID: head, Generation: rec.Generation, At: rec.UpdatedAt}
-		store("orders."+head+".open", decision)
-		time.Sleep(200 * time.Millisecond) // the runner looks at the record, of which nobody is told
-		store("orders."+head, rec)
-		if closes {
-			if err := meshaccess.Engine(m).Ledger.CloseDecision(t.Context(), decision); err != nil {
-				t.Fatal(err)
-			}
-		}
-		env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
-	})
 }

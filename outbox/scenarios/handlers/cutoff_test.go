@@ -5,6 +5,7 @@ package handlers
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -22,69 +23,53 @@ import (
 	"jetmesh/outbox/internal/testkit/fixture"
 )
 
-func TestStandbyRelievesAProcessThatIsRefusedByPostgres(t *testing.T) { testRelief(t, refusing) }
+func TestProcessThatIsRefusedByPostgresLeavesItsEventsToAnother(t *testing.T) {
+	testRelief(t, refusing)
+}
 
-func TestStandbyRelievesAProcessThatHearsNothingFromPostgres(t *testing.T) { testRelief(t, silent) }
+func TestProcessThatHearsNothingFromPostgresLeavesItsEventsToAnother(t *testing.T) {
+	testRelief(t, silent)
+}
 
 func testRelief(t *testing.T, cut linkState) {
-	withStandby(t, func(t *testing.T, p *standbyPair) {
-		p.active.set(cut)
-		written := p.Write(meshtest.Event("orders"), meshtest.Event("orders"))
-		time.Sleep(time.Minute)
+	withTwoProcesses(t, func(t *testing.T, p *processPair) {
+		p.first.set(cut)
+		written := p.writeAggregates(10)
+		time.Sleep(2 * time.Minute)
 		p.requireFirstAttempts(t, written)
-		if epoch := p.epoch(t); epoch != 2 {
-			t.Errorf("the lease has had %d holders, want 2", epoch)
-		}
 	})
 }
 
-func TestLeaseStaysWhilePostgresIsDownForAll(t *testing.T) {
-	withStandby(t, func(t *testing.T, p *standbyPair) {
-		p.active.set(silent)
-		p.standby.set(refusing)
-		written := p.Write(meshtest.Event("orders"))
+func TestOrderedEventsWaitWhilePostgresIsDownForAll(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, p *processPair) {
+		p.first.set(silent)
+		p.second.set(refusing)
+		written := p.writeAggregates(10)
 		time.Sleep(time.Minute)
 		processes, err := meshaccess.Engine(p.NewMesh()).Registry.Processes(t.Context())
 		requireNoError(t, err)
 		if !slices.ContainsFunc(processes, func(p roster.Process) bool { return len(p.Starved) == 1 && p.Starved[0].Outage != "" }) {
 			t.Errorf("no process reports the outage: %+v", processes)
 		}
-		p.active.set(refusing)
+		p.first.set(refusing)
 		time.Sleep(30 * time.Second)
-		p.standby.set(working)
-		p.active.set(working)
+		p.second.set(working)
+		p.first.set(working)
 		time.Sleep(30 * time.Second)
 		p.requireFirstAttempts(t, written)
-		if epoch := p.epoch(t); epoch != 1 {
-			t.Errorf("the lease has had %d holders, want 1", epoch)
-		}
 	})
 }
 
-func TestLeaseStaysWithAProcessWhosePoolIsBusy(t *testing.T) {
-	withStandby(t, func(t *testing.T, p *standbyPair) {
-		conn, err := p.active.pool.Acquire(t.Context())
-		requireNoError(t, err)
-		written := p.Write(meshtest.Event("orders"))
-		time.Sleep(70 * time.Second)
-		conn.Release()
-		p.AwaitStatus(written[0].Row.ID, outbox.StatusDispatched)
-		if epoch := p.epoch(t); epoch != 1 {
-			t.Errorf("the lease has had %d holders, want 1", epoch)
-		}
-	})
-}
-
-// A standbyPair runs the ordered subscriber orders in two processes, each with its own link to Postgres.
-type standbyPair struct {
+// A processPair runs the ordered subscriber orders in two processes, each with its own link to Postgres.
+type processPair struct {
 	*meshtest.Env
-	active, standby *postgresLink
+	first, second *postgresLink
 }
 
-func withStandby(t *testing.T, test func(*testing.T, *standbyPair)) {
+func withTwoProcesses(t *testing.T, test func(*testing.T, *processPair)) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		p := &standbyPair{Env: fixture.WithEffects(t)}
+		p := &processPair{Env: fixture.WithEffects(t)}
 		p.Relay(outbox.RelayConfig{})
 		start := func() *postgresLink {
 			link := newPostgresLink(t, p.Pool)
@@ -94,20 +79,23 @@ func withStandby(t *testing.T, test func(*testing.T, *standbyPair)) {
 			p.AwaitStatus(p.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 			return link
 		}
-		p.active = start()
-		p.standby = start()
+		p.first = start()
+		p.second = start()
 		test(t, p)
 	})
 }
 
-func (p *standbyPair) epoch(t *testing.T) uint64 {
-	t.Helper()
-	lease, _, err := meshaccess.Engine(p.NewMesh()).Ledger.ReadLease(t.Context(), "orders")
-	requireNoError(t, err)
-	return lease.Epoch
+// writeAggregates writes two events for each of n aggregates, so that both processes get some.
+func (p *processPair) writeAggregates(n int) []outbox.Written {
+	events := make([]mesh.Event, 2*n)
+	for i := range events {
+		events[i] = meshtest.Event("orders")
+		events[i].AggregateID = fmt.Sprint("o-", i%n)
+	}
+	return p.Write(events...)
 }
 
-func (p *standbyPair) requireFirstAttempts(t *testing.T, written []outbox.Written) {
+func (p *processPair) requireFirstAttempts(t *testing.T, written []outbox.Written) {
 	t.Helper()
 	for _, w := range written {
 		row, _ := p.Row(w.Row.ID)

@@ -311,13 +311,11 @@ func TestOnExhaustedRunsBeforeTheNextEventOfItsAggregate(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
-		hold   bool
 		result error
 		want   string
 	}{
-		{"ordered", false, nil, "1 function function 2"},
-		{"held", true, nil, "1 function function"},
-		{"held but dealt with", true, mesh.Handled("refunded"), "1 function function 2"},
+		{"held", nil, "1 function function"},
+		{"dealt with", mesh.Handled("refunded"), "1 function function 2"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -340,7 +338,6 @@ func TestOnExhaustedRunsBeforeTheNextEventOfItsAggregate(t *testing.T) {
 				return nil
 			})
 			sub.Ordered = true
-			sub.HoldOnFailure = c.hold
 			env.Handle(mesh.OnExhausted(sub, func(context.Context, rawDelivery, error) error {
 				if !called("function") {
 					return errors.New("not yet")

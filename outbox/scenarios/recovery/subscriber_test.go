@@ -249,38 +249,31 @@ func TestRepairedEventGetsItsAttemptsAnew(t *testing.T) {
 }
 
 func TestOrderedSubscriberGetsLostEventsFirstEvenIfTheRelayComesLate(t *testing.T) {
-	for _, holds := range []bool{false, true} {
-		t.Run(fmt.Sprint("HoldOnFailure=", holds), func(t *testing.T) {
-			withTwoServices(t, func(s *twoServices) {
-				_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
-				sub := s.subscription()
-				sub.Ordered = true
-				sub.HoldOnFailure = holds
-				s.lose(sub)
-				s.write(s.shop, 3)
-				s.shop.AwaitCount(outbox.StatusDispatching, 3)
-				stopRelay()
-				// As if the relay had been killed before it marked the last row.
-				exec(s.t, s.shop, `update mesh.outbox set status = 'pending', tracked_status = 'pending', published_at = null, stream_seq = null where seq = 8`)
-				s.write(s.shop, 2)
+	withTwoServices(t, func(s *twoServices) {
+		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
+		sub := s.subscription()
+		sub.Ordered = true
+		s.lose(sub)
+		s.write(s.shop, 3)
+		meshtest.Await(s.t, "a message", func() bool { return s.shop.Count(outbox.StatusDispatching) > 0 })
+		stopRelay()
+		s.write(s.shop, 2)
 
-				if report := s.recover(repair.Options{}); report.Reopened() || report.Complete() {
-					s.t.Errorf("without a relay, the report is %+v", report)
-				}
-				s.start(sub)
-				time.Sleep(10 * time.Second)
-				s.shop.Relay(outbox.RelayConfig{})
-				time.Sleep(10 * time.Second)
-				if n := s.shop.Count(outbox.StatusDispatched); n != s.written {
-					s.t.Errorf("%d of %d events are handled", n, s.written)
-				}
-				s.expectEntries(true)
-				if got := s.awaitEnd(); got.State != repair.Repaired {
-					s.t.Errorf("got %+v", got)
-				}
-			})
-		})
-	}
+		if report := s.recover(repair.Options{}); report.Reopened() || report.Complete() {
+			s.t.Errorf("without a relay, the report is %+v", report)
+		}
+		s.start(sub)
+		time.Sleep(10 * time.Second)
+		s.shop.Relay(outbox.RelayConfig{})
+		time.Sleep(10 * time.Second)
+		if n := s.shop.Count(outbox.StatusDispatched); n != s.written {
+			s.t.Errorf("%d of %d events are handled", n, s.written)
+		}
+		s.expectEntries(true)
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Errorf("got %+v", got)
+		}
+	})
 }
 
 func TestRepairAfterNewerEventsSaysThatTheOrderIsLost(t *testing.T) {

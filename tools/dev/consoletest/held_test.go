@@ -24,7 +24,7 @@ func TestHeldAggregateLeadsToItsExhaustedEvent(t *testing.T) {
 		}
 		return mesh.Permanent(errors.New("the bank is down"))
 	})
-	sub.Ordered, sub.HoldOnFailure = true, true
+	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("ledger")

@@ -69,7 +69,7 @@ func TestPostponedEventsStandApartFromFailures(t *testing.T) {
 	env.AwaitCount(outbox.StatusFailed, 2)
 }
 
-func TestOrderedPostponedEventIsInTwoTabs(t *testing.T) {
+func TestFollowerOfAPostponedEventIsWaiting(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	shipping := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
@@ -82,9 +82,9 @@ func TestOrderedPostponedEventIsInTwoTabs(t *testing.T) {
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/events?state=postponed")
 	b.rowsAre(1)
-	b.shows("nav.tabs", "All 2", "Waiting 2", "Postponed 1")
+	b.shows("nav.tabs", "All 2", "Waiting 1", "Postponed 1")
 	b.open("/events?state=waiting")
-	b.rowsAre(2)
+	b.rowsAre(1)
 	b.open("/events/" + unpaid)
 	b.sees("Its handler has postponed it")
 }

@@ -91,7 +91,6 @@ func TestTerminalSaysWaitingForHeldEventsAlsoInAPipe(t *testing.T) {
 		return mesh.Permanent(errors.New(reason))
 	})
 	ledger.Ordered = true
-	ledger.HoldOnFailure = true
 	o.Handle(ledger)
 	e := meshtest.Event("ledger")
 	e.AggregateType, e.AggregateID = "account", "7"
@@ -119,7 +118,7 @@ func TestTerminalSaysWaitingForHeldEventsAlsoInAPipe(t *testing.T) {
 	o.expect(exitUsage, "", "use retrying", "events ls --status postponed,waiting")
 }
 
-func TestOrderedPostponedEventIsListedAsPostponedAndAsWaiting(t *testing.T) {
+func TestOrderedPostponedEventIsListedAsPostponedAndItsFollowerAsWaiting(t *testing.T) {
 	t.Parallel()
 	o, _ := operatedDirectly(t)
 	o.Relay(outbox.RelayConfig{})
@@ -132,10 +131,7 @@ func TestOrderedPostponedEventIsListedAsPostponedAndAsWaiting(t *testing.T) {
 	unpaid, follower := written[0].Row.ID, written[1].Row.ID
 
 	awaitScreen(t, "events ls --status postponed", " postponed ")
-	for status, want := range map[string][2]bool{
-		"waiting --postponed": {true, false}, "waiting": {true, true}, "retrying": {false, false},
-		"postponed": {false, false}, // a script may replay these, which a waiting event refuses
-	} {
+	for status, want := range map[string][2]bool{"postponed": {true, false}, "waiting": {false, true}} {
 		out := o.expect(exitOK, "", "", "events ls -o json --status "+status)
 		if got := [2]bool{strings.Contains(out, unpaid), strings.Contains(out, follower)}; got != want || strings.Contains(out, `"state": "postponed"`) {
 			t.Errorf("--status %s lists the event and its follower: %v, want %v\n%s", status, got, want, out)
@@ -143,7 +139,6 @@ func TestOrderedPostponedEventIsListedAsPostponedAndAsWaiting(t *testing.T) {
 	}
 	awaitScreen(t, "subs show shipping", "1 waiting", "1 postponed, 0 retrying")
 	awaitScreen(t, "trace "+unpaid, "handler shipping postponed", "wait for it. The request has other steps")
-	o.expect(exitOK, "0 events would be skipped", "", "events skip --status postponed --dry-run --reason cancelled")
-	o.expect(exitOK, "", "", "events skip --status waiting --postponed --yes --reason cancelled")
+	o.expect(exitOK, "", "", "events skip --status postponed --yes --reason cancelled")
 	o.AwaitStatus(unpaid, outbox.StatusSkipped)
 }

@@ -44,7 +44,6 @@ func TestSubsShowNamesHeldAggregates(t *testing.T) {
 		return errors.New("closed")
 	})
 	ledger.Ordered = true
-	ledger.HoldOnFailure = true
 	o.Handle(ledger)
 	e := meshtest.Event("ledger")
 	e.AggregateType = "account"

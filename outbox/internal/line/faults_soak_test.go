@@ -1,10 +1,10 @@
 //go:build soak && unix
 
-package mesh_test
+package line_test
 
 import "testing"
 
-// Many faults, and a server that is silent for longer than a lease.
+// Many faults, and a server that is silent for longer than AckWait.
 func TestSoakOrder(t *testing.T) {
 	var faults []string
 	for range 3 {

@@ -1,6 +1,6 @@
-//go:build full
+//go:build full && unix
 
-package mesh_test
+package line_test
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/tier"
@@ -32,10 +34,8 @@ const orderVariable = "JETMESH_TEST_ORDER"
 type orderProcess struct {
 	Name, URL, Log string
 	Seed           int
+	DiesAt         int // the number of an event that ends the process
 }
-
-// A numbered event is the nth of its aggregate.
-type numbered struct{ N int }
 
 func init() { tier.RegisterChildMain(maybeOrderMain) }
 
@@ -72,17 +72,20 @@ func (p orderProcess) main() error {
 		return err
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Instance: p.Name, Logger: testLog})
+	m, err := mesh.New(nc, mesh.Config{Instance: p.Name, Logger: zerolog.New(os.Stderr)})
 	if err != nil {
 		return err
 	}
-	sub := mesh.Handle(mesh.Route[numbered]{Consumer: "orders", Type: ordered}, func(ctx context.Context, d mesh.Delivery[numbered]) error {
+	sub := mesh.Handle(mesh.Route[int]{Consumer: "ledger", Type: mesh.AnyType}, func(ctx context.Context, d mesh.Delivery[int]) error {
 		run := fmt.Sprintf("%s-%d", d.ID[:4], time.Now().UnixNano())
 		say := func(what string) {
-			fmt.Fprintf(log, "%s %s %s %s %d\n", what, p.Name, run, d.AggregateID, d.Data.N)
+			fmt.Fprintf(log, "%s %s %s %s %d\n", what, p.Name, run, d.AggregateID, d.Data)
 		}
 		say("start")
-		dice := (d.Data.N*31 + int(d.AggregateID[len(d.AggregateID)-1])*17 + p.Seed) % 100
+		if d.Data == p.DiesAt {
+			os.Exit(2)
+		}
+		dice := (d.Data*31 + int(d.AggregateID[len(d.AggregateID)-1])*17 + p.Seed) % 100
 		pause := time.Duration(dice%7) * time.Millisecond
 		if dice < 4 {
 			pause = 400 * time.Millisecond
@@ -135,14 +138,14 @@ func (p orderProcess) start(t *testing.T) *exec.Cmd {
 // checkOrder reads the log. Of each aggregate the first successes come in order, all of them; and no
 // handler starts while another of the aggregate runs, except one whose process was killed, or
 // was stopped while it ran: nothing can keep that one from going on. It may have been stopped
-// between the last look at the lease and the handler's first line, which then comes later: one
+// between the last look at the clock and the handler's first line, which then comes later: one
 // such line of each aggregate is excused.
 func checkOrder(t *testing.T, log string, aggregates, each int) (starts int) {
 	t.Helper()
 	type run struct{ process, id, aggregate string }
 	open := map[string]map[run]bool{}
-	next := map[string]int{}
-	called := map[string]map[string]bool{} // by process that was stopped: the aggregates whose late line came
+	done, last := map[string]int{}, map[string]int{} // how many have succeeded, and which one last
+	called := map[string]map[string]bool{}           // by process that was stopped: the aggregates whose late line came
 	for i, line := range strings.Split(strings.TrimSpace(log), "\n") {
 		var what, process, id, aggregate string
 		var n int
@@ -175,13 +178,14 @@ func checkOrder(t *testing.T, log string, aggregates, each int) (starts int) {
 			for other := range open[aggregate] {
 				t.Errorf("line %d: event %d of %s starts in %s while %s runs one", i+1, n, aggregate, process, other.process)
 			}
-			if n > next[aggregate] {
-				t.Errorf("line %d: event %d of %s starts in %s before event %d has succeeded", i+1, n, aggregate, process, next[aggregate])
+			if n > done[aggregate]+1 {
+				t.Errorf("line %d: event %d of %s starts in %s before event %d has succeeded", i+1, n, aggregate, process, done[aggregate]+1)
 			}
 			open[aggregate][r] = true
 		case "ok":
-			if n == next[aggregate] {
-				next[aggregate]++
+			last[aggregate] = n
+			if n == done[aggregate]+1 {
+				done[aggregate]++
 			}
 			fallthrough
 		case "fail":
@@ -189,8 +193,8 @@ func checkOrder(t *testing.T, log string, aggregates, each int) (starts int) {
 		}
 	}
 	for i := range aggregates {
-		if a := fmt.Sprint("o-", i); next[a] != each {
-			t.Errorf("%d events of %s have succeeded, want %d", next[a], a, each)
+		if a := fmt.Sprint("o-", i); done[a] != each || last[a] != each {
+			t.Errorf("%d events of %s have succeeded, the last was %d; want %d", done[a], a, last[a], each)
 		}
 	}
 	return starts
