@@ -89,8 +89,8 @@
 // # Order
 //
 // Events are sent in no particular order, unless their consumer's owner is ordered (see [mesh.Subscription]). Then
-// the events of each aggregate (type and id) reach the stream in commit order. Only one event or one atomic batch of an
-// aggregate is in flight at a time, so an event that must be sent again is never overtaken.
+// the events of each aggregate (type and id) are sent in commit order, and only one message of an aggregate is in flight
+// at a time. Later events wait in their rows, also behind an exhausted event.
 //
 // There is no order between a written and a published event, or between two outboxes. A scheduled or debounced event
 // takes its place when it is due.

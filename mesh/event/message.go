@@ -183,7 +183,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	}
 	switch {
 	case err != nil:
-	case version != "1.0":
+	case version != "1.0" && version != cloudevent.RunVersion: // a run that was read without its body
 		err = fieldErrorf(cloudevent.HdrSpecVersion, "is %.20q, not 1.0", version)
 	case !bounds.ValidName(e.ID, bounds.MaxConsumer):
 		err = fieldErrorf(cloudevent.HdrID, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.ID)

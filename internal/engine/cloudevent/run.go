@@ -6,10 +6,11 @@ import (
 )
 
 // A run is one message with several events of an aggregate; see package outbox/internal/line. It has the headers of its
-// first event, but this content type, and HdrRun set to "1". Its body is a JSON array of parts. All three are stored.
+// first event, and HdrRun set to "1". Its body is a JSON array of parts. Its HdrSpecVersion is RunVersion, so that a reader
+// that does not know runs refuses it. All of these are stored.
 const (
-	RunContentType = "application/x-jetmesh-run"
-	HdrRun         = "mesh-run"
+	RunVersion = "jetmesh-run"
+	HdrRun     = "mesh-run"
 )
 
 // A Part is the message that an event of a run would have by itself.

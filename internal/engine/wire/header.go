@@ -13,3 +13,15 @@ func SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
 	(*cloudevent.Event)(e).Each(b.Set)
 }
+
+// SetRunHeaders is SetHeaders for a run whose first event is head.
+func SetRunHeaders(b *sibling.HeaderBuffer, head *event.Event, msgID string) {
+	b.Set(nats.MsgIdHdr, msgID)
+	(*cloudevent.Event)(head).Each(func(key, value string) {
+		if key == cloudevent.HdrSpecVersion {
+			value = cloudevent.RunVersion
+		}
+		b.Set(key, value)
+	})
+	b.Set(cloudevent.HdrRun, "1")
+}

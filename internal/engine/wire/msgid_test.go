@@ -25,7 +25,6 @@ func TestMessageIDsStayAsReleased(t *testing.T) {
 		{ResentID("e1", 41), "e1~41"},
 		{ResentID(ReplayID("e1", "mail", 2), 41), "e1#mail#2~41"},
 		{ResentAfterAttemptID("e1", 41, 3), "e1~41~3"},
-		{RedeliveredInOrderID(ResentID("e1", 41)), "e1~41r"},
 		{SharedKeyID(plain), "e1|shop|order.placed"},
 		{SharedKeyID(keyed), "order-7|shop|order.placed"},
 	} {

@@ -102,7 +102,7 @@ func TestEventThatKillsItsProcessIsFoundInARun(t *testing.T) {
 		})
 	}
 	e.awaitRows(held, 3)
-	if row, _ := e.Row(ids[2]); row.ErrorCode != mesh.CodeCrashed || e.Count(outbox.StatusDispatched) != 2 {
+	if row, _ := e.Row(ids[2]); row.ErrorCode != mesh.CodeCrashLoop || e.Count(outbox.StatusDispatched) != 2 {
 		t.Errorf("the third event is %s with the code %q, want it exhausted as a crash after two successes", row.Status, row.ErrorCode)
 	}
 }

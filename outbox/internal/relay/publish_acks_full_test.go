@@ -13,8 +13,8 @@ import (
 	"jetmesh/internal/testkit/natstest"
 )
 
-// An answer is the result of one publish: an ack or an error.
-type answer struct {
+// A pubAnswer is the result of one publish: an ack or an error.
+type pubAnswer struct {
 	msg *nats.Msg
 	ack *jetstream.PubAck
 	err error
@@ -41,11 +41,11 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer own.Close()
-	answers := make(chan answer, 10)
+	answers := make(chan pubAnswer, 10)
 	start := func(timeout time.Duration) *ackTracker {
 		a, err := newAckTracker(own, "EVENTS", timeout,
-			func(msg *nats.Msg, ack *jetstream.PubAck) { answers <- answer{msg, ack, nil} },
-			func(msg *nats.Msg, err error) { answers <- answer{msg, nil, err} })
+			func(msg *nats.Msg, ack *jetstream.PubAck) { answers <- pubAnswer{msg, ack, nil} },
+			func(msg *nats.Msg, err error) { answers <- pubAnswer{msg, nil, err} })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +60,7 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 		return a
 	}
 	patient, hasty := start(2*time.Minute), start(200*time.Millisecond)
-	publish := func(a *ackTracker, subject, id string, size int) answer {
+	publish := func(a *ackTracker, subject, id string, size int) pubAnswer {
 		t.Helper()
 		msg := &nats.Msg{Subject: subject, Header: nats.Header{nats.MsgIdHdr: []string{id}}, Data: make([]byte, size)}
 		if err := a.publish(msg); err != nil {

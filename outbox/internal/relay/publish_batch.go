@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 )
@@ -126,10 +125,7 @@ func (it *item) setHeaders(buffer *sibling.HeaderBuffer) {
 	if it.run == nil {
 		wire.SetHeaders(buffer, &it.event, it.msgID)
 	} else {
-		head := it.event
-		head.ContentType = cloudevent.RunContentType
-		wire.SetHeaders(buffer, &head, it.msgID)
-		buffer.Set(cloudevent.HdrRun, "1")
+		wire.SetRunHeaders(buffer, &it.event, it.msgID)
 	}
 	if it.after != "" {
 		buffer.Set(wire.HeaderAfter, it.after)

@@ -4,6 +4,8 @@ package relay
 
 import (
 	"encoding/json"
+	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -18,7 +20,7 @@ import (
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/hold"
+	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -132,25 +134,33 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 				_, err := pool.Exec(ctx, s.cfg.Schema.SQL(recordRunning), running.args()...)
 				return err
 			})
-			holds := &aggregateHolder{session: s, publisher: &publisher{}, consumers: map[string]bool{}}
-			repair("holdReturned", `tracked_status = 'held'`, func() error {
+			commit := func(queue func(*pgx.Batch)) error {
+				batch := s.lease.fenced(time.Second)
+				batch.Queue(forceGenericPlan)
+				queue(batch)
+				return s.lease.commit(ctx, batch)
+			}
+			repair("returning", `tracked_status = 'redeliver'`, func() error {
 				for i, o := range outcomes {
 					o.Attempt = 1
 					o.StreamSeq = uint64(streamSeqs[i])
 				}
-				return holds.holdReturned(ctx, outcomes, "")
+				return commit(func(batch *pgx.Batch) { line.QueueReturned(batch, s.cfg.Schema, outcomes, "") })
 			})
-			repair("release", `tracked_status = 'redeliver'`, func() error {
-				holds.routes = routes
-				return holds.release(ctx, seqs, nil)
+			repair("holding", `tracked_status = 'held'`, func() error {
+				return commit(func(batch *pgx.Batch) { batch.Queue(s.cfg.Schema.SQL(line.Hold), seqs) })
 			})
-			repair("hold", `tracked_status = 'held'`, func() error {
-				var waiting []hold.Row
-				for _, seq := range seqs {
-					waiting = append(waiting, hold.Row{Seq: seq, Generation: 2})
-				}
-				_, err := holds.hold(ctx, waiting)
-				return err
+			probes := make([]*line.Probe, lost)
+			for i := range probes {
+				probes[i] = &line.Probe{Key: line.Key{Consumer: "orders", AggregateType: "order", AggregateID: fmt.Sprint(i + 1)}, Limit: 9}
+			}
+			repair("probing", `tracked_status = 'held'`, func() error {
+				return commit(func(batch *pgx.Batch) { line.QueueProbes(batch, s.cfg.Schema, probes, progress.low.Load()) })
+			})
+			repair("checking", `tracked_status = 'held'`, func() error {
+				return commit(func(batch *pgx.Batch) {
+					batch.Queue(s.cfg.Schema.SQL(line.SelectHeldLines), "", int64(math.MinInt64), lost)
+				})
 			})
 		})
 	}
