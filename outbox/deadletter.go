@@ -127,10 +127,10 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
 		return refuse(row.Status, "its payload was erased")
 	}
-	// An ordered owner returns a replay to its row, and the row's relay sends it in its turn.
-	returned := owns && !ours && s.Durable != nil && s.Durable.Ordered
+	// Only the row's relay can send an ordered owner's replay in its turn. It learns of the replay from the decision.
+	elsewhere := owns && !ours && s.Durable != nil && s.Durable.Ordered
 	rowLost := false
-	if returned {
+	if elsewhere {
 		if rowLost, err = o.admitLostRow(ctx, &letter); err != nil {
 			return DeadReplay{}, err
 		}
@@ -157,16 +157,16 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 			return DeadReplay{}, err
 		}
 	}
+	done := DeadReplay{EventID: letter.ID, Subscription: s.Name, Generation: next.Generation}
+	if elsewhere && !rowLost { // the other outbox may have lost the row, and then the letter is the only copy
+		return done, nil
+	}
 	publish := checked.publishReplay
 	if rowLost {
 		publish = checked.publishWithoutRow
 	}
 	if err := publish(ctx, &s, letter.Event, next); err != nil {
 		return DeadReplay{}, fmt.Errorf("outbox: replay dead letter %d: %w", seq, err)
-	}
-	done := DeadReplay{EventID: letter.ID, Subscription: s.Name, Generation: next.Generation}
-	if returned && !rowLost { // the other outbox may have lost the row, and then the letter is the only copy
-		return done, nil
 	}
 	if err := o.Mesh.DiscardDeadLetter(ctx, seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
 		return done, fmt.Errorf("outbox: the event was replayed, its dead letter stays: %w", err)

@@ -36,7 +36,9 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		d.finish(ctx, settlement{answer: (*message).Ack})
 		return false
 	case d.lacksRun():
-		d.returnToRow(ctx, d.attempt)
+		if d.due(ctx) { // which reads the attempt's number
+			d.returnToRow(ctx, d.attempt)
+		}
 		return false
 	case !d.fitsRun():
 		d.putBack(ctx)

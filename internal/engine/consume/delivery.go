@@ -41,10 +41,11 @@ type delivery struct {
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 
-	line      lineMarks
-	isRepeat  bool // an earlier delivery of a head may have run its handler
-	run       *run // nil unless the message has several events
-	isCarried bool // the event is not the first of its run
+	line            lineMarks
+	isRepeat        bool // an earlier delivery of a head may have run its handler
+	predatesRestart bool // an earlier run of the server may have delivered the message
+	run             *run // nil unless the message has several events
+	isCarried       bool // the event is not the first of its run
 
 	kept        atomic.Pointer[settlement] // see [delivery.keepWhileHanging]
 	hasReturned atomic.Bool                // the abandoned handler has ended

@@ -12,10 +12,11 @@ import (
 type heartbeats struct {
 	ackWait time.Duration
 
-	mu     sync.Mutex
-	active []*delivery // deliveries that are not acked or nak'd yet
-	last   time.Time
-	lapses uint64 // times that heartbeats stopped for longer than ackWait
+	mu       sync.Mutex
+	active   []*delivery // deliveries that are not acked or nak'd yet
+	last     time.Time
+	lapses   uint64    // times that heartbeats stopped for longer than ackWait
+	lapseEnd time.Time // of the latest
 }
 
 func (h *heartbeats) add(d *delivery) {
@@ -52,8 +53,19 @@ func (h *heartbeats) list() []*delivery {
 func (h *heartbeats) beat() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lapses = h.missedLocked()
+	lapses := h.missedLocked()
+	if lapses > h.lapses && !h.last.IsZero() {
+		h.lapseEnd = time.Now()
+	}
+	h.lapses = lapses
 	h.last = time.Now()
+}
+
+// lapsedLately reports whether the process may still be reading what has reached it during a lapse.
+func (h *heartbeats) lapsedLately() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.last.IsZero() && time.Since(h.last) > h.ackWait || time.Since(h.lapseEnd) < reclaimTime
 }
 
 // missed counts the lapses, including one that has not ended.
@@ -79,6 +91,8 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 	overdue := time.NewTicker(min(time.Second, r.sub.AckWait/3))
 	defer overdue.Stop()
 	defer r.busy.Store(nil)
+	connectedAt := time.Now()
+	disconnects, disconnectedAt := r.disconnects(), time.Time{}
 	for {
 		select {
 		case <-ctx.Done():
@@ -94,7 +108,18 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 			deliveries := r.heartbeats.list()
 			r.slots.reviewTenants(handlers, deliveries, now)
 			r.noteBusy(deliveries, now)
+			connected := r.bus.Conn.IsConnected()
+			if connected {
+				connectedAt = now
+			}
+			if n := r.disconnects(); n != disconnects || !connected {
+				disconnects, disconnectedAt = n, now
+			}
 			for _, d := range deliveries {
+				d.cancelIfCutOff(now.Sub(connectedAt))
+				if d.line.isHead && connected && now.Sub(disconnectedAt) < 3*reclaimTime {
+					_ = d.msg.InProgress() // a restarted server may give it to another process; the next tick repeats this
+				}
 				if limit := d.deadline.Load(); limit != 0 && int64(now.Sub(r.began)) > limit {
 					d.abandon(handlers)
 				}

@@ -19,13 +19,16 @@ type lineMarks struct {
 	isHead   bool // the relay sends no later event of the aggregate until this message has an outcome
 	followed bool // such events wait
 	returned bool
+	server   string // see [wire.HeaderServer]
 }
 
 func lineMarksOf(header nats.Header) lineMarks {
 	if header.Get(wire.HeaderAfter) != wire.AfterNothing {
 		return lineMarks{}
 	}
-	return lineMarks{isHead: true, followed: header.Get(wire.HeaderFollowed) != "", returned: header.Get(wire.HeaderReturned) != ""}
+	return lineMarks{
+		isHead: true, followed: header.Get(wire.HeaderFollowed) != "", returned: header.Get(wire.HeaderReturned) != "", server: header.Get(wire.HeaderServer),
+	}
 }
 
 // returnIfInDoubt gives the event back to its row unless it is surely its turn, and reports whether it did. The event's
@@ -36,6 +39,8 @@ func (d *delivery) returnIfInDoubt(ctx context.Context) bool {
 		return false
 	case d.isCarried:
 		d.putBack(ctx)
+	case d.predatesRestart && d.meta.NumDelivered == 1: // if a process runs it, its heartbeats or its ack come first
+		d.finish(ctx, settlement{answer: nakAfter(reclaimTime)})
 	default:
 		d.returnToRow(ctx, d.attempt)
 	}
@@ -101,9 +106,14 @@ func (d *delivery) deliveryNumbered(number uint64) nextDelivery {
 	return nextDelivery{d.meta.Sequence.Stream, number, d.interruptions, d.meta.Timestamp.UnixNano()}
 }
 
-// noteRepeat sets d.isRepeat for a message that has just arrived. A recreated durable delivers acked messages as new ones.
+// noteRepeat sets d.isRepeat for a message that has just arrived. Even a first delivery may be a repeat:
+//   - A recreated durable delivers acked messages as new ones.
+//   - A server that crashes forgets its latest deliveries, unless they are replicated.
+//   - While this process was frozen, the message may have waited in its socket, and gone to another process.
 func (d *delivery) noteRepeat() {
-	d.isRepeat = d.meta.Timestamp.Before(d.r.durableCreatedAt())
+	r, stored := d.r, d.meta.Timestamp
+	d.predatesRestart = d.line.server != "" && r.server.isLater(r, d.line.server, stored)
+	d.isRepeat = d.predatesRestart || stored.Before(r.durableCreatedAt()) || r.heartbeats.lapsedLately() && r.bus.Now().Sub(stored) > r.sub.AckWait
 	if d.meta.NumDelivered == 1 {
 		return
 	}
@@ -112,6 +122,36 @@ func (d *delivery) noteRepeat() {
 	defer h.mu.Unlock()
 	d.isRepeat = d.isRepeat || !h.next[key]
 	delete(h.next, key)
+}
+
+// reclaimTime is how long a process needs at most to renew its messages, once a restarted server takes connections.
+const reclaimTime = 3 * time.Second
+
+// A serverRun is the run of the server that a runner is connected to.
+type serverRun struct {
+	mu    sync.Mutex
+	name  string
+	since time.Time // when the runner first met it
+}
+
+// isLater reports whether the server may have started after a message was stored. A process that is connected to another
+// server than the relay cannot tell, and doubts only the messages that were stored before its connection.
+func (s *serverRun) isLater(r *runner, storedBy string, stored time.Time) bool {
+	name := wire.ServerRun(r.bus.Conn)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if name != s.name {
+		s.name = name
+		s.since = r.bus.Now()
+	}
+	return name != storedBy && stored.Before(s.since)
+}
+
+// cancelIfCutOff ends the run of a head that NATS is about to give to another process.
+func (d *delivery) cancelIfCutOff(disconnected time.Duration) {
+	if d.line.isHead && disconnected > d.r.sub.AckWait/2 && d.deadline.Load() != 0 && d.r.sub.database(&d.event) == nil {
+		d.cancel(nats.ErrDisconnected)
+	}
 }
 
 // noteNak adds the message to handedBack if it was nak'd.

@@ -74,6 +74,7 @@ type runner struct {
 	starvation starvation
 	delayed    delayedMessages
 	handedBack handedBack
+	server     serverRun
 
 	postponements, lateSuccesses rate.Sometimes // pace their log
 }

@@ -19,7 +19,14 @@ const (
 
 	HeaderFollowed = "mesh-followed" // later events wait for the message's outcome
 	HeaderReturned = "mesh-returned" // an earlier message was returned, and may have crashed its process
+	HeaderServer   = "mesh-server"   // the [ServerRun] that has stored the message, unless the stream is replicated
 )
+
+// ServerRun names the run of the connected server: it changes with each restart.
+func ServerRun(nc *nats.Conn) string {
+	id := nc.ConnectedServerId()
+	return id[max(len(id)-8, 0):]
+}
 
 // MaxRunTime is the time after which a process starts no further event of a run.
 const MaxRunTime = 200 * time.Millisecond

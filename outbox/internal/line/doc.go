@@ -15,10 +15,10 @@
 //  2. Followers travel with the head, in one message: a run. One process handles it in order, until an event does not
 //     succeed or the run's time is up. It stores all the outcomes at once. The other events stay in their rows.
 //  3. A process returns a message to its row if another delivery may have run it: a redelivery, or a message that is older
-//     than its durable. The relay sends it again only if the row is still unsettled. A single event runs anyway if its
-//     failure record or the inbox would show an earlier success.
+//     than its durable or than an unreplicated server's start. The relay sends it again only if the row is still
+//     unsettled. A single event runs anyway if its failure record or the inbox would show an earlier success.
 //  4. The same goes for a message that has waited in a process through a disconnect or a lapse of heartbeats. A plain
-//     handler that ignores its Timeout keeps its message until it ends.
+//     handler is cancelled after a disconnect of half of AckWait. If it ignores its Timeout, it keeps its message.
 //  5. The latest message frees the line, not the row. So every head gets an outcome, even one that an operator has
 //     skipped meanwhile. A new relay applies the stored outcomes before it sends a head.
 //  6. The usual event costs no statement. The relay remembers the lines that it has sent. It probes the table for the
@@ -35,6 +35,7 @@
 //   - The relay is killed: the rows rebuild the lines. A head that was sent already is a duplicate, and the line waits for
 //     the outcome of the stored message.
 //   - NATS loses a message or an outcome: only the head's row names the message, so only the head is sent again.
+//     If the stream has dropped the message, a process may still have it, so the line first waits for twice AckWait.
 //   - An operator skips or replays a head whose retry is not due: the line goes on at once. Otherwise the handler may be
 //     running, and the line waits for its outcome. A new relay does not know of that handler.
 //   - A repair or a refill reopens handled rows: they have the lowest places, and become the head in turn.

@@ -30,8 +30,8 @@ func checkOrderUnderFaults(t *testing.T, faults []string) {
 	const aggregates, burst = 12, 15
 	seed := rand.Uint64()
 	dice := rand.New(rand.NewPCG(seed, 0))
-	t.Logf("seed %d", seed)
 	dice.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
+	t.Logf("seed %d: %v", seed, faults)
 	base, server := fixture.OnChild(t)
 	e := envOf(t, base)
 	log := e.newLog()

@@ -209,9 +209,7 @@ func TestShutdownInARunRepeatsNoEvent(t *testing.T) {
 
 func TestRecurringEventsJoinNoLine(t *testing.T) {
 	onFakeTime(t, func(t *testing.T, e *env) {
-		var runs atomic.Int64
 		e.handleAfter(func(context.Context, mesh.Delivery[int]) error {
-			runs.Add(1)
 			return mesh.Permanent(errors.New("no report today"))
 		})
 		e.relay()
@@ -220,9 +218,67 @@ func TestRecurringEventsJoinNoLine(t *testing.T) {
 		e.Write(occurrence, occurrence)
 		e.awaitRows(exhausted, 1)
 		e.awaitRows(held, 1)
-		_, err := e.Pool.Exec(t.Context(), `insert into mesh.outbox (consumer, event_type, aggregate_type, aggregate_id, payload, trace_id, headers)
-			select consumer, event_type, aggregate_type, aggregate_id, payload, trace_id, '{"jetmesh-recurring": "report"}' from mesh.outbox`)
+		_, err := e.Pool.Exec(t.Context(), `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, headers)
+			select gen_random_uuid(), consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, '{"jetmesh-recurring": "report"}' from mesh.outbox`)
 		e.must(err)
 		e.awaitRows(exhausted, 3)
+	})
+}
+
+func TestLockedRowOfARunIsNotSentAgain(t *testing.T) {
+	e := newEnv(t)
+	before, started, release := blockAt(t, 3)
+	e.handleAfter(before)
+	ids := e.write("a", 3)
+	e.relay()
+	meshtest.Await(t, "the last event", started.Load)
+	lock, err := e.Pool.Begin(t.Context())
+	e.must(err)
+	defer lock.Rollback(context.Background())
+	_, err = lock.Exec(t.Context(), `select from mesh.outbox where id = $1 for update`, ids[1])
+	e.must(err)
+	release()
+	e.AwaitStatus(ids[2], outbox.StatusDispatched)
+	e.AwaitStatus(e.write("other", 1)[0], outbox.StatusDispatched)
+	e.must(lock.Rollback(t.Context()))
+	e.expectAllInOrder()
+}
+
+func TestLineWaitsForAHandlerWhoseMessageIsPurged(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, e *env) {
+		before, started, release := blockAt(t, 1)
+		e.handleAfter(before, func(s *mesh.Subscription) { s.AckWait, s.Timeout = 2*time.Minute, time.Hour })
+		e.relay()
+		head := e.write("a", 1)[0]
+		meshtest.Await(t, "the head", started.Load)
+		e.AwaitStatus(head, outbox.StatusDispatching)
+		e.write("a", 2)
+		e.must(e.stream().Purge(t.Context()))
+		_, err := e.Pool.Exec(t.Context(), `update mesh.outbox set tracked_status = 'republish' where id = $1`, head) // as the trimmer does
+		e.must(err)
+		time.Sleep(30 * time.Second)
+		e.expectBooked("a")
+		release()
+		e.expectAllInOrder()
+	})
+}
+
+func TestReplayThatAMoveCopiesGoesOn(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, e *env) {
+		e.failAt("a", 1)
+		stop := e.handle()
+		e.relay()
+		head := e.write("a", 3)[0]
+		e.awaitRows(exhausted, 1)
+		stop()
+		e.setFails(nil)
+		e.replay(head)
+		e.AwaitStatus(head, outbox.StatusDispatching)
+		_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, outbox.MoveOptions{NoInbox: true})
+		e.must(err)
+		moved := e.subscription()
+		moved.Name = "books"
+		e.Handle(moved)
+		e.expectAllInOrder()
 	})
 }

@@ -62,12 +62,14 @@ type flight struct {
 	carried    []*carriedRow
 	isRun      bool
 	sentAt     time.Time
+	server     string // see [wire.HeaderServer]
 
 	streamSeq atomic.Uint64 // 0 until the publish is acked
 	followed  atomic.Bool   // rows wait for its end
 
 	failed     bool      // the head has failed, and the message waits for its retry
 	quietUntil time.Time // no handler starts on the message before this time
+	removedAt  time.Time // when the message was found to be gone from the stream
 
 	checks flightChecks // only the check loop uses it
 }

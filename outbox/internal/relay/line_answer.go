@@ -60,7 +60,10 @@ func (l *lines) tell(change func(*lineNews)) {
 }
 
 // answered passes on outcomes that are committed. It wakes the reader only if a line waits for one.
-func (l *lines) answered(got []outcomeMsg, applied bool, woken []line.Key) {
+//
+// If locked rows were skipped, the outcomes come again, and a run ends only then. Otherwise one of its events could be sent
+// again after the later ones.
+func (l *lines) answered(got []outcomeMsg, applied, skipsLocked bool, woken []line.Key) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,11 +72,11 @@ func (l *lines) answered(got []outcomeMsg, applied bool, woken []line.Key) {
 	for _, a := range got {
 		for i := range a.batch.Outcomes {
 			o := &a.batch.Outcomes[i]
-			if o.Working != nil || o.Command != "" {
+			f := l.flights[o.EventID]
+			if o.Working != nil || o.Command != "" || skipsLocked && !applied && (f != nil && f.isRun || l.carried[o.EventID] != nil) {
 				continue
 			}
 			l.news.answers = append(l.news.answers, answer{o.EventID, o.StreamSeq, kindOf(o), applied, o.Duration, now.Add(o.RetryIn)})
-			f := l.flights[o.EventID]
 			wakes = wakes || f != nil && (f.isAwaited() || !o.Succeeded() || !applied)
 		}
 	}

@@ -78,11 +78,23 @@ func (l *lines) isInFlight(ln *lineState, it *item) bool {
 	case it.event.Generation > f.generation:
 		l.landIfQuiet(f)
 		return false
-	case it.event.Republished && it.lostSeq != 0 && it.lostSeq == f.streamSeq.Load():
+	case it.event.Republished && f.streamSeq.Load() != 0 && it.lostSeq >= f.streamSeq.Load(): // a move makes a later copy
+		if it.tracked == store.TrackRepublish && l.mayOutliveRemoval(f) {
+			return true
+		}
 		l.land(f, false)
 		return false
 	}
 	return true
+}
+
+// mayOutliveRemoval reports whether a process may still work on a message that the stream has dropped. A message waits in a
+// process for AckWait at most, and its handler gets as long again.
+func (l *lines) mayOutliveRemoval(f *flight) bool {
+	if f.removedAt.IsZero() {
+		f.removedAt = time.Now()
+	}
+	return f.removedAt.After(f.quietUntil) && time.Since(f.removedAt) < 2*l.routes.ackWait(f.line.key.Consumer)
 }
 
 // landIfQuiet ends a message that an operator has superseded, unless a handler may be running on it.
@@ -312,6 +324,9 @@ func (l *lines) start(ctx context.Context, p *plan, loaded map[int64]*item, unre
 	head.after = wire.AfterNothing
 	n := l.pack(head, items[1:])
 	f := &flight{line: ln, id: head.event.ID, seq: head.seq, generation: head.event.Generation, place: head.event.Sequence, isRun: n > 0, sentAt: time.Now()}
+	if l.publisher.stream.CachedInfo().Config.Replicas <= 1 {
+		f.server = wire.ServerRun(l.m.Conn())
+	}
 	for _, it := range items[:1+n] {
 		l.highestSent = max(l.highestSent, it.seq)
 		l.dequeue(ln, it.seq)

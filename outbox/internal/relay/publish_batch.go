@@ -130,6 +130,9 @@ func (it *item) setHeaders(buffer *sibling.HeaderBuffer) {
 	if it.after != "" {
 		buffer.Set(wire.HeaderAfter, it.after)
 	}
+	if it.flight != nil && it.flight.server != "" {
+		buffer.Set(wire.HeaderServer, it.flight.server)
+	}
 	if it.followed {
 		buffer.Set(wire.HeaderFollowed, "1")
 	}

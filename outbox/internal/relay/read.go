@@ -275,6 +275,7 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 		case r.routes.inOrder(it.event.Consumer) && line.Joins(&it.event):
 			r.highestSent = max(r.highestSent, it.seq)
 			inLines = append(inLines, it)
+		case r.lines.carried[it.event.ID] != nil: // its owner has just become unordered
 		default:
 			r.highestSent = max(r.highestSent, it.seq)
 			r.markOutsideLines(it)

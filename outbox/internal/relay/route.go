@@ -185,6 +185,16 @@ func (t *routes) subscription(consumer string) string {
 	return ""
 }
 
+// ackWait is that of the consumer's owner, or 0.
+func (t *routes) ackWait(consumer string) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o := t.owners[consumer]; o != nil {
+		return o.durable.AckWait
+	}
+	return 0
+}
+
 // takeConsumersToRead returns and clears the list of consumers whose waiting rows must be read.
 func (t *routes) takeConsumersToRead() []string {
 	t.mu.Lock()

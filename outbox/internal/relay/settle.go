@@ -309,6 +309,6 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	s.publisher.settledRows(&rows)
 	s.fair.settled(rows.ids)
 	s.publisher.returnedRows(returned)
-	s.lines.answered(got, int(settledRows) >= len(last) && len(unverifiable) == 0, woken)
+	s.lines.answered(got, int(settledRows) >= len(last) && len(unverifiable) == 0, update != settleRows, woken)
 	return nil
 }

@@ -80,11 +80,15 @@ func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *w
 	acked, err := stream.GetMsg(ctx, o.StreamSeq)
 	switch {
 	case err == nil:
-		e, err = event.ParseMessage(acked.Header, acked.Data)
+		for _, stored := range wire.EventsOf(acked.Header, acked.Data) {
+			if stored.ID == o.EventID {
+				e = stored
+			}
+		}
 	case !errors.Is(err, jetstream.ErrMsgNotFound):
 		return fmt.Errorf("read the message of event %s: %w", o.EventID, err)
 	}
-	if err != nil || e.ID != o.EventID { // a recreated stream may have another message there
+	if e.ID == "" { // a recreated stream may have another message there
 		s.log.Error().Str("event_id", o.EventID).Msg("a failed event has neither a row nor a message, and cannot be retried")
 		return nil
 	}

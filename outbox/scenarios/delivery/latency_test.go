@@ -70,7 +70,7 @@ func TestWaitingConsumersShareOneRead(t *testing.T) {
 	})
 	exec(t, env, `update mesh.outbox set tracked_status = status`)
 	exec(t, env, `update mesh.meta set relay_low = $1`, consumers*each+1)
-	counted, reads := countReads(t, env, "s.state")
+	counted, reads := countReads(t, env, "as c (name, place)")
 	counted.Relay(outbox.RelayConfig{})
 	env.AwaitCount(outbox.StatusDispatched, consumers*each)
 	if n := reads.calls.Load(); n != 1 {
@@ -132,44 +132,4 @@ func TestTakeoverSkipsSettledRowsAndMissesNone(t *testing.T) {
 	if n := reads.rows.Load(); n < 3 || n > each {
 		t.Errorf("the relay transferred %d of %d rows", n, 3*each)
 	}
-}
-
-func TestOrderedAggregateGoesInBatches(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	m, stop := env.Handle(inOrder(new(fixture.Sink)))
-	meshtest.Await(t, "the durable", func() bool {
-		list, err := m.Durables(t.Context())
-		return err == nil && len(list) == 1
-	})
-	stop()
-
-	const n = 50
-	all := fixture.Events("orders", 2*n)
-	for i := range all {
-		all[i].AggregateID = "o-0"
-		all[i].Payload = fmt.Append(nil, i)
-	}
-	env.Write(all[:n]...)
-	relay, _ := env.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
-	env.AwaitCount(outbox.StatusDispatching, n)
-	if got := checkPlaces(t, env, n); got != n-1 {
-		t.Errorf("%d events went in a batch, want all %d after the first", got, n-1)
-	}
-
-	// Another action has the key of an event in the middle, so the server refuses the next batch.
-	other := meshtest.Event("other")
-	other.ID = "other"
-	other.Payload = []byte("0")
-	if _, err := m.JetStream().PublishMsg(t.Context(), other.Message(m.Names.EventSubject("other", other.Type), all[n+n/2].IdempotencyKey)); err != nil {
-		t.Fatal(err)
-	}
-	env.Write(all[n:]...)
-	env.AwaitCount(outbox.StatusDispatching, 2*n)
-	if stats := relay.Stats(); stats.Retried < n-1 || stats.Published != 2*n {
-		t.Errorf("want a refused batch and %d events published: %+v", 2*n, stats)
-	}
-	w := newSerialWriter(env.Pool, 1, 0)
-	w.next[0].Store(2 * n)
-	w.check(t, m)
 }

@@ -139,9 +139,8 @@ func TestBacklogOfAnAggregateGoesOnAfterAReconnect(t *testing.T) {
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "the events to be published", func() bool {
-		return fixture.StreamCount(t, fixture.RelayJetStream(t, nc), "mesh.events.orders.>") >= 21
-	})
+	env.Handle(inOrder(&s))
+	env.AwaitCount(outbox.StatusDispatched, 21)
 }
 
 // An outcome that changes no row does not keep an event of an ordered consumer from being published again.
@@ -149,12 +148,12 @@ func TestIgnoredOutcomeDoesNotDropARepublication(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	var s fixture.Sink
-	_, stop := env.Handle(inOrder(&s))
+	_, stop := env.Handle(s.On("orders"))
 	env.Relay(outbox.RelayConfig{})
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	stop()
 	const n = 400
-	written := env.Write(fixture.Events("orders", n)...) // all of one aggregate
+	written := env.Write(fixture.Events("orders", n)...)
 	env.AwaitCount(outbox.StatusDispatching, n)
 	var old []wire.Outcome // a failed attempt of each, told more than once
 	for i, w := range written {

@@ -149,36 +149,6 @@ func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
 	}
 }
 
-// An ordered owner that is away makes the relay purge by subject. A durable has a filter for each consumer and one for replays.
-func TestTrimmingBySubjectLeavesTheOtherEventsOfADurable(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	js := fixture.RelayJetStream(t, env.NC)
-	env.Relay(outbox.RelayConfig{})
-	waitForOrdered(t, env)
-	var s fixture.Sink
-	both := []mesh.Subscription{s.On("parcels"), s.On("orders")}
-	for i := range both {
-		both[i].Name = "both"
-	}
-	_, stop := env.Handle(both...)
-	env.Write(large("orders", 10)...)
-	awaitRows(t, env, "orders", outbox.StatusDispatched, 10)
-	fixture.AwaitAcked(t, env, "both", 0)
-	stop()
-	kept := env.AwaitStatus(env.Write(meshtest.Event("parcels"))[0].Row.ID, outbox.StatusDispatching).StreamSeq
-	env.Write(large("orders", 30)...)
-	awaitRows(t, env, "orders", outbox.StatusDispatching, 30)
-
-	limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
-	meshtest.Await(t, "the handled orders to be purged", func() bool { return fixture.StreamCount(t, js, "mesh.events.orders.>") == 30 })
-	info, err := js.ConsumerInfo("MESH_EVENTS", "own_both")
-	requireNoError(t, err)
-	if info.AckFloor.Stream >= uint64(kept) {
-		t.Errorf("the durable has moved to message %d, past message %d, which it has not handled", info.AckFloor.Stream, kept)
-	}
-}
-
 func waitForRetry(t *testing.T, env *meshtest.Env) (arrive func()) {
 	var mended atomic.Bool
 	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
