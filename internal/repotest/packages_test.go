@@ -105,7 +105,7 @@ var packages = []string{
 	"outbox/internal/topiclog",
 	"outbox/internal/tapcopy",
 	"outbox/internal/progress",
-	"outbox/internal/hold",
+	"outbox/internal/line",
 	"outbox/internal/failover",
 	"outbox/internal/recurrer",
 	"outbox/internal/reopen",

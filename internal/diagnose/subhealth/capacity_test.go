@@ -17,7 +17,7 @@ func TestAdviceForABacklogNamesOnlyWhatCanHelp(t *testing.T) {
 		want, not string
 	}{
 		"plain":             {want: processes, not: limit},
-		"ordered":           {ordered: true, want: concurrency, not: processes},
+		"ordered":           {ordered: true, want: processes, not: limit},
 		"all slots taken":   {info: roster.SubscriptionInfo{LimitConcurrency: 4, Load: &roster.Load{Busy: 3.8}}, want: limit, not: processes},
 		"slots are left":    {info: roster.SubscriptionInfo{LimitConcurrency: 40, Load: &roster.Load{Busy: 16}}, want: processes, not: limit},
 		"at its rate":       {info: roster.SubscriptionInfo{LimitRate: 10, LimitPer: time.Second, Load: &roster.Load{Runs: 590}}, want: limit, not: concurrency},

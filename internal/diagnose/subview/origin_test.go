@@ -32,7 +32,6 @@ func TestOriginNeedsAnotherProcessThatHadNoSuchFailure(t *testing.T) {
 		"the only process":        {10, []string{"a"}, []roster.Process{a}, "", ""},
 		"the other began later":   {10, []string{"a"}, []roster.Process{a, process("b", "new", func(p *roster.Process) { p.StartedAt = now })}, "", ""},
 		"the other was killed":    {10, []string{"a"}, []roster.Process{a, process("b", "new", func(p *roster.Process) { p.SeenAt = now.Add(-2 * time.Minute) })}, "", ""},
-		"the other stands by":     {10, []string{"a"}, []roster.Process{a, process("b", "new", func(p *roster.Process) { p.Subscriptions[0].Ordered = true })}, "", ""},
 		"the other lacks handler": {10, []string{"a"}, []roster.Process{a, process("b", "new", func(p *roster.Process) { p.Subscriptions[0].Routes = nil })}, "", ""},
 	} {
 		sample := FailureSample{Subscription: "mail", Consumer: "mail", EventType: "sent"}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"jetmesh/internal/engine/expiry"
 )
 
 // heartbeats lists the deliveries whose messages a runner keeps alive. It also counts the lapses: the times that the
@@ -13,10 +15,10 @@ type heartbeats struct {
 	ackWait time.Duration
 
 	mu       sync.Mutex
-	active   []*delivery // deliveries that are not acked or nak'd yet
-	last     time.Time
-	lapses   uint64    // times that heartbeats stopped for longer than ackWait
-	lapseEnd time.Time // of the latest
+	active   []*delivery     // deliveries that are not acked or nak'd yet
+	due      expiry.Deadline // of the next heartbeats; zero before the first
+	lapses   uint64          // times that heartbeats stopped for longer than ackWait
+	lapseEnd time.Time       // of the latest
 }
 
 func (h *heartbeats) add(d *delivery) {
@@ -54,18 +56,18 @@ func (h *heartbeats) beat() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	lapses := h.missedLocked()
-	if lapses > h.lapses && !h.last.IsZero() {
+	if lapses > h.lapses {
 		h.lapseEnd = time.Now()
 	}
 	h.lapses = lapses
-	h.last = time.Now()
+	h.due = expiry.After(time.Now(), h.ackWait)
 }
 
 // lapsedLately reports whether the process may still be reading what has reached it during a lapse.
 func (h *heartbeats) lapsedLately() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return !h.last.IsZero() && time.Since(h.last) > h.ackWait || time.Since(h.lapseEnd) < reclaimTime
+	return h.missedLocked() > h.lapses || time.Since(h.lapseEnd) < reclaimTime
 }
 
 // missed counts the lapses, including one that has not ended.
@@ -76,7 +78,7 @@ func (h *heartbeats) missed() uint64 {
 }
 
 func (h *heartbeats) missedLocked() uint64 {
-	if time.Since(h.last) > h.ackWait {
+	if !h.due.Wall.IsZero() && h.due.Passed() {
 		return h.lapses + 1
 	}
 	return h.lapses

@@ -4,6 +4,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/expiry"
 )
 
 // After a lapse, the failure of a message that came before it counts no attempt, and its handler runs again.
@@ -11,10 +16,10 @@ func TestSlowStartIsNoLapseOfHeartbeats(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const ackWait = 3 * time.Second
-		r := &runner{sub: &Subscription{AckWait: ackWait}}
+		r := &runner{bus: &bus.Bus{Conn: new(nats.Conn)}, sub: &Subscription{AckWait: ackWait}}
 		r.slots.r = r
 		r.heartbeats.ackWait = ackWait
-		r.heartbeats.last = time.Now()
+		r.heartbeats.beat()
 		time.Sleep(ackWait * 5 / 6) // binding the durable
 
 		go r.heartbeat(t.Context(), t.Context())
@@ -23,4 +28,15 @@ func TestSlowStartIsNoLapseOfHeartbeats(t *testing.T) {
 			t.Errorf("got %d lapses, want none", got)
 		}
 	})
+}
+
+// The monotonic clock stands still while a machine is suspended.
+func TestSuspensionOfTheMachineIsALapseOfHeartbeats(t *testing.T) {
+	t.Parallel()
+	h := heartbeats{ackWait: time.Hour}
+	h.beat()
+	h.due.Wall = expiry.After(time.Now(), -time.Minute).Wall
+	if h.missed() != 1 || !h.lapsedLately() {
+		t.Errorf("got %d lapses, want one", h.missed())
+	}
 }

@@ -99,7 +99,6 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.slots.surplus.blocked = make(chan struct{}, 1)
 	r.slots.shares = newSlotShares(sub)
 	r.heartbeats.ackWait = sub.AckWait
-	r.heartbeats.last = r.began
 	r.suspects.slots = &r.slots
 	r.budget.shared = sub.Budget
 	r.recall = r.newRecall()

@@ -186,7 +186,6 @@
     - "dead letter not stored, trying again later"
     - "consuming stopped, starting again"
     - "cannot read the event types that other processes handle"
-    - "cannot acquire the lease of an ordered subscription, retrying"
     - "view of failure records is stale, trying again"
     - "cannot watch the bucket, retrying"
     - "cannot check the subscription's limit: handlers wait until the check succeeds"
@@ -230,15 +229,6 @@
 - lines:
     - "recreating the durable"
   note: "jetmesh creates the subscriber's JetStream consumer again. Check whether somebody restored NATS from a backup."
-- lines:
-    - "ordered subscription restarting"
-  note: "The subscriber's JetStream consumer, or the stream, was recreated."
-- lines:
-    - "the lease of an ordered subscription was lost; its handlers were cancelled, their events will be redelivered"
-  note: "The process was frozen or cut off from NATS. Or it could not use its database, and a standby has taken over."
-- lines:
-    - "the active process of an ordered subscription cannot use its database; a standby that can will take over"
-  note: "See [Stalls and kills](docs/operating/runbook.md#stalls-and-kills)."
 - lines:
     - "message is not a jetmesh event, stored as a dead letter"
     - "message without JetStream metadata"

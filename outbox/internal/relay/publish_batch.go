@@ -36,10 +36,11 @@ const (
 	batchRetryBase = 2 * time.Second // pause after the first rejected batch; doubles with each further one
 )
 
+const codeAtomicDisabled = 10174
+
 func atomicDisabled(err error) bool {
-	const code = 10174
 	api, ok := errors.AsType[*jetstream.APIError](err)
-	return ok && api.ErrorCode == code
+	return ok && api.ErrorCode == codeAtomicDisabled
 }
 
 // An outgoingMsg is an item with the message that carries it.

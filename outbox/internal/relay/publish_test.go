@@ -14,43 +14,31 @@ import (
 // A stopping relay waits only for the acks of messages that it has sent, not for events that it has read but will no
 // longer publish.
 func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
-	for name, unpublished := range map[string]func(*publisher, []*item){
-		"collected": func(p *publisher, items []*item) {
-			for _, it := range items {
-				p.unsent = append(p.unsent, outgoingMsg{it, &nats.Msg{}})
-			}
-		},
-		"let through": func(p *publisher, items []*item) { p.gate.ready = items },
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, byMsg: map[*nats.Msg]*item{}, gate: newOrderGate()}
-				p.room = sync.NewCond(&p.mu)
-				unpublished(p, make([]*item, 62))
-				msg := &nats.Msg{}
-				p.byMsg[msg] = &item{}
-				p.closeGate()
-				ended := false
-				go func() {
-					p.awaitAcks(t.Context())
-					ended = true
-				}()
-				synctest.Wait()
-				p.mu.Lock()
-				p.take(msg)
-				p.mu.Unlock()
-				synctest.Wait()
-				if !ended {
-					t.Error("it waits on")
-				}
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, byMsg: map[*nats.Msg]*item{}}
+		p.room = sync.NewCond(&p.mu)
+		p.unsent = make([]outgoingMsg, 62)
+		msg := &nats.Msg{}
+		p.byMsg[msg] = &item{}
+		ended := false
+		go func() {
+			p.awaitAcks(t.Context())
+			ended = true
+		}()
+		synctest.Wait()
+		p.mu.Lock()
+		p.take(msg)
+		p.mu.Unlock()
+		synctest.Wait()
+		if !ended {
+			t.Error("it waits on")
+		}
+	})
 }
 
 // Settled rows do not count towards markThreshold, so a backlog that settles quickly causes no early marks.
 func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
-	p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, gate: newOrderGate()}
+	p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}}
 	p.room = sync.NewCond(&p.mu)
 	published := time.Now().Add(-time.Second)
 	for range markThreshold {
@@ -83,7 +71,7 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 		{64, 64, 0, true},
 		{32, 16, 0, false}, // a window below minBatch uses no batches
 	} {
-		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoingMsg, c.open), gate: newOrderGate()}
+		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoingMsg, c.open)}
 		p.s.mode = modeChooser{fixed: true, batches: true}
 		if full := p.full(&item{}); full != c.full {
 			t.Errorf("%+v: full is %v; want the opposite", c, full)
@@ -95,7 +83,7 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 func TestPublishingWaitsForMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &session{Relay: &Relay{m: &mesh.Mesh{}, cfg: Config{MaxInFlight: 64}}}
-		p := &publisher{s: s, byID: map[string]*inFlightRow{}, gate: newOrderGate()}
+		p := &publisher{s: s, byID: map[string]*inFlightRow{}}
 		s.mode.fixed = true
 		p.room = sync.NewCond(&p.mu)
 		for range maxUnmarked {

@@ -93,8 +93,14 @@ func (o *operatedMesh) expect(wantCode int, wantOut, wantErr, line string, more 
 // await runs a command until its answer says so: lists are as fresh as what they are read from.
 func (o *operatedMesh) await(word, line string) {
 	o.t.Helper()
+	var out string
+	defer func() {
+		if !strings.Contains(out, word) {
+			o.t.Logf("it says:\n%s", out)
+		}
+	}()
 	meshtest.Await(o.t, line+" to say "+word, func() bool {
-		_, out, _ := runCommand(o.t, strings.Fields(line)...)
+		_, out, _ = runCommand(o.t, strings.Fields(line)...)
 		return strings.Contains(out, word)
 	})
 }

@@ -28,8 +28,9 @@ func TestSubsShowNamesBlockedAggregates(t *testing.T) {
 	e.AggregateType = "account"
 	e.AggregateID = "7"
 	head := o.Write(e, e, e)[0].Row.ID
-	for _, flag := range []string{"", " --nats-url " + server.URL()} {
-		o.await("account/7: 2 behind event "+head, "subs show ledger"+flag)
+	// Only the outbox knows how many events wait.
+	for flag, want := range map[string]string{"": "account/7: 2 behind event ", " --nats-url " + server.URL(): "account/7 by event "} {
+		o.await(want+head, "subs show ledger"+flag)
 		o.expect(exitOK, `"account/7"`, "", "subs show ledger -o json"+flag)
 	}
 }
