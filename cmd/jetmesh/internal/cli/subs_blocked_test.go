@@ -53,7 +53,7 @@ func TestSubsShowNamesHeldAggregates(t *testing.T) {
 	head := o.Write(e, e, e)[0].Row.ID
 	direct := " --nats-url " + server.URL()
 	for _, flag := range []string{"", direct} {
-		o.await("held        account/7: 2 behind event "+head, "subs show ledger"+flag)
+		o.await("held       account/7: 2 behind event "+head, "subs show ledger"+flag)
 		o.expect(exitOK, `"held":`, "", "subs show ledger -o json"+flag)
 	}
 	if out := o.expect(exitOK, head, "", "subs show ledger -o json"+direct); strings.Contains(out, "blockedKeys") {
