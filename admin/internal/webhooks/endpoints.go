@@ -15,7 +15,10 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -165,7 +168,13 @@ func (s *Handlers) unrouted(ctx context.Context, e *endpoints.Endpoint) (n int) 
 	}
 	for _, consumer := range e.Consumers {
 		lag, _ := s.durableBacklog(ctx, endpoints.RouterOf(consumer))
-		n += lag
+		// Only the rows show an aggregate's later events, and only NATS shows those of other outboxes.
+		rows := 0
+		counts, _ := s.Schema.CountStates(ctx, s.DB, outbox.Query{Consumers: []string{taps.RouterConsumer(consumer)}, States: []string{eventstate.Waiting}})
+		for _, c := range counts.Counts {
+			rows += c.Events
+		}
+		n += max(lag, rows)
 	}
 	return n
 }

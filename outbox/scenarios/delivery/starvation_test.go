@@ -157,7 +157,7 @@ func TestIgnoredOutcomeDoesNotDropARepublication(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatching, n)
 	var old []wire.Outcome // a failed attempt of each, told more than once
 	for i, w := range written {
-		old = append(old, wire.Outcome{EventID: w.Row.ID, Attempt: 1, RetryCount: 1, Code: "error", Message: "not yet", RetryIn: time.Hour, StreamSeq: uint64(i + 2)})
+		old = append(old, wire.Outcome{EventID: w.Row.ID, Attempt: 1, RetryCount: 1, Code: "error", Message: "not yet", RetryIn: time.Second, StreamSeq: uint64(i + 2)})
 	}
 	fixture.Settle(t, env, "runner", old...)
 	env.AwaitCount(outbox.StatusFailed, n)

@@ -35,7 +35,10 @@ func testRelief(t *testing.T, cut linkState) {
 	withTwoProcesses(t, func(t *testing.T, p *processPair) {
 		p.first.set(cut)
 		written := p.writeAggregates(10)
-		time.Sleep(2 * time.Minute)
+		// The process goes on taking events, and hands each back after half a minute.
+		for end := time.Now().Add(10 * time.Minute); p.Count(outbox.StatusDispatched) < 2+len(written) && time.Now().Before(end); {
+			time.Sleep(10 * time.Second)
+		}
 		p.requireFirstAttempts(t, written)
 	})
 }

@@ -352,7 +352,9 @@ func TestOnExhaustedRunsBeforeTheNextEventOfItsAggregate(t *testing.T) {
 			written := env.Write(first, second)
 			meshtest.Await(t, "the second event to be handled or held", func() bool {
 				row, _ := env.Row(written[1].Row.ID)
-				return row.Status == outbox.StatusDispatched || row.Held && !strings.HasSuffix(c.want, "2")
+				head, _ := env.Row(written[0].Row.ID)
+				isExhausted := head.Status == outbox.StatusFailed && head.NextRetryAt == nil
+				return row.Status == outbox.StatusDispatched || row.Held && isExhausted && !strings.HasSuffix(c.want, "2")
 			})
 			mu.Lock()
 			defer mu.Unlock()

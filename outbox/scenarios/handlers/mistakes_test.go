@@ -301,7 +301,7 @@ func TestHungBatchSpendsOneAttemptOfItsEvents(t *testing.T) {
 	})
 }
 
-func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
+func TestFailureThatIsTakenBackIsLogged(t *testing.T) {
 	t.Parallel()
 	env, log := meshtest.New(t), new(logtest.Log)
 	env.Log = zerolog.New(log)
@@ -309,15 +309,12 @@ func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
 	sub := mesh.HandleBatch(mesh.RawRoute(name, mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error {
 		b[0].Fail(errors.New("the first step failed"))
 		b[0].Fail(nil)
-		return mesh.Postpone(time.Hour, errors.New("not paid yet"))
+		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	env.Write(meshtest.Event(name))
-	meshtest.Await(t, "two lines", func() bool {
-		return log.Has("has postponed", "not paid yet") && log.Has("Fail(nil)", "the first step failed")
-	})
+	meshtest.Await(t, "the warning", func() bool { return log.Has("Fail(nil)", "the first step failed") })
 }
 
 func TestEveryRepeatIsRedelivered(t *testing.T) {

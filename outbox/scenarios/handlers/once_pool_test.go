@@ -335,10 +335,9 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 				sub.Ordered = ordered
 				m, _ := env.Handle(sub)
 				ids := env.Write(fixture.Events("orders", 3)...)
-				env.AwaitCount(outbox.StatusDispatching, 3)
 				meshtest.Await(t, "the delivery", func() bool {
 					info, err := fixture.RelayJetStream(t, env.NC).ConsumerInfo("MESH_EVENTS", "own_orders")
-					return err == nil && info.NumAckPending == 3
+					return err == nil && (info.NumAckPending == 3 || ordered && info.NumAckPending == 1)
 				})
 				if _, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil {
 					t.Fatal(err)

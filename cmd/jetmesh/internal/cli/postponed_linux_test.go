@@ -133,12 +133,12 @@ func TestOrderedPostponedEventIsListedAsPostponedAndItsFollowerAsWaiting(t *test
 	awaitScreen(t, "events ls --status postponed", " postponed ")
 	for status, want := range map[string][2]bool{"postponed": {true, false}, "waiting": {false, true}} {
 		out := o.expect(exitOK, "", "", "events ls -o json --status "+status)
-		if got := [2]bool{strings.Contains(out, unpaid), strings.Contains(out, follower)}; got != want || strings.Contains(out, `"state": "postponed"`) {
+		if got := [2]bool{strings.Contains(out, `"id": "`+unpaid), strings.Contains(out, `"id": "`+follower)}; got != want || strings.Contains(out, `"state": "postponed"`) {
 			t.Errorf("--status %s lists the event and its follower: %v, want %v\n%s", status, got, want, out)
 		}
 	}
 	awaitScreen(t, "subs show shipping", "1 waiting", "1 postponed, 0 retrying")
-	awaitScreen(t, "trace "+unpaid, "handler shipping postponed", "wait for it. The request has other steps")
+	awaitScreen(t, "trace "+unpaid, "handler shipping postponed", "The request has other steps")
 	o.expect(exitOK, "", "", "events skip --status postponed --yes --reason cancelled")
 	o.AwaitStatus(unpaid, outbox.StatusSkipped)
 }

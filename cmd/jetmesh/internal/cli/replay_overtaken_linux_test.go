@@ -34,6 +34,10 @@ func TestReplayCountsOvertakenEventsAndLeavesThemOut(t *testing.T) {
 		return o.AwaitStatus(o.Write(e)[0].Row.ID, status).ID
 	}
 	overtaken := write("view", "order.moved", "order", "1", outbox.StatusFailed)
+	// As if it had been exhausted before its subscriber became ordered.
+	if _, err := o.Pool.Exec(t.Context(), `update mesh.outbox set passed_in = generation where id = $1`, overtaken); err != nil {
+		t.Fatal(err)
+	}
 	write("view", "order.cancelled", "order", "1", outbox.StatusDispatched)
 	write("view", "order.placed", "order", "2", outbox.StatusDispatched)
 	latest := write("view", "order.moved", "order", "2", outbox.StatusFailed)

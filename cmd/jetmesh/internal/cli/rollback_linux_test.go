@@ -66,7 +66,7 @@ func TestRollbackOfAnAddedTopicEndsWithoutAGap(t *testing.T) {
 	stop = deploy(placed)
 	publish(changed, 2)
 	publish(placed, 3)
-	o.await(`"no_handler"`, "events ls --status waiting -o json")
+	o.await(`"no_handler"`, "events ls --status retrying -o json")
 	o.expect(exitOK, "unsubscribed", "", "topics unsubscribe shipping order.changed"+direct)
 	meshtest.Await(t, "the relay to apply the change", func() (applied bool) {
 		err := o.Pool.QueryRow(t.Context(), `select exists (select from mesh.topic_subscriber where removed)`).Scan(&applied)

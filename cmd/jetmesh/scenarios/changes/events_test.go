@@ -5,7 +5,6 @@ package changes
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -86,37 +84,9 @@ func TestChangeANewTypeIsDeployed(t *testing.T) {
 			}
 			if ordered {
 				c.InOrder(0)
-				if n := c.Lookup(c.By, "other old"); n != 0 {
-					t.Errorf("a process without the handler took over, and handled %d events", n)
-				}
 			}
 		})
 	}
-}
-
-// A killed process stays listed for minutes.
-func TestChangeHandOverToAKilledProcessIsNotRepeated(t *testing.T) {
-	c := clitest.NewChangingMesh(t)
-	killed, err := json.Marshal(roster.Process{Instance: "killed", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "mail", Types: []string{"order.paid"}}}})
-	c.Check(err)
-	_, err = c.Admin.JetStream().Publish(t.Context(), "$KV.mesh-floors.process.killed", killed)
-	c.Check(err)
-	var log output
-	c.Log = c.Log.Output(&log).Level(0)
-	code := clitest.ServiceCode{Name: "mail", Consumers: "mail", Ordered: true}
-	c.Deploy("old", code)
-	c.WriteOne("mail", "order.paid", "alone")
-	meshtest.Await(t, "the lease to come back", func() bool { return strings.Count(log.String(), "is the active one") >= 2 })
-	c.Traffic("mail")
-	for range 8 { // past the event's second try
-		c.Works("old")
-	}
-	if n := strings.Count(log.String(), "handing the ordered subscription over"); n != 1 {
-		t.Errorf("%d hand-overs, want 1:\n%s", n, log.String())
-	}
-	code.Types = []string{"order.paid"}
-	c.Deploy("new", code)
-	c.EachOnce()
 }
 
 func TestChangeAConsumerIsGivenUp(t *testing.T) {

@@ -93,7 +93,7 @@ func testStoredEndpoints(t *testing.T, last, this release, moving bool) {
 	})
 	write := func(consumer string, from, to int) {
 		d.exec(fmt.Sprintf(`select mesh.write('%s', case n %% 2 when 0 then 'even' else 'odd' end, 'order', '1', n::text) from generate_series(%d, %d) n`, consumer, from, to))
-		d.awaitNoRow(`mesh.outbox where published_at is null`)
+		d.awaitNoRow(`mesh.outbox where published_at is null and consumer in ('orders', 'bulk')`)
 	}
 	server := d.serve(last, allRoles)
 	for name, flags := range map[string]string{

@@ -5,6 +5,7 @@ package deployments
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -100,7 +101,7 @@ func (l *linkedMesh) handle(at companyNATS, sub mesh.Subscription) (stop func())
 
 func sized(bytes int) mesh.Event {
 	e := meshtest.Event("orders")
-	e.AggregateID = "1"
+	e.AggregateID = rand.Text() // so that a failed event holds no other
 	e.Payload = []byte(`"` + strings.Repeat("x", bytes-2) + `"`)
 	return e
 }
