@@ -108,7 +108,7 @@ func TestFloodCapsOnlyItsOwnCount(t *testing.T) {
 	}
 	counts, err := outbox.DefaultSchema.CountStates(t.Context(), pool, outbox.Query{States: []string{eventstate.Waiting}})
 	slices.SortFunc(counts.Counts, func(a, b outbox.StateCount) int { return b.Events - a.Events })
-	if got, want := fmt.Sprint(counts), "{[{flood waiting 20 0 0 1 20} {quiet waiting 3 0 0 101 103}] map[waiting:[flood]]}"; err != nil || got != want {
+	if got, want := fmt.Sprint(counts), "{[{flood waiting 20 0 1 20} {quiet waiting 3 0 101 103}] map[waiting:[flood]]}"; err != nil || got != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }

@@ -57,8 +57,7 @@ type Query struct {
 
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
 	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive
-	// Planned selects, if true, the events that their handler has postponed, and otherwise all but those. An ordered
-	// subscriber's postponed event is waiting unless it has failed earlier. It then matches only if States has waiting.
+	// Planned selects, if true, the events that their handler has postponed, and otherwise all but those.
 	Planned *bool `json:",omitempty"`
 	// Unsearched is a consumer whose errors and headers the caller may not read: ErrorText and Tenant match none of its
 	// events, and no tap's copies of them.

@@ -32,6 +32,10 @@ func TestReplayOffersToLeaveOutOvertakenEvents(t *testing.T) {
 		return env.AwaitStatus(env.Write(e)[0].Row.ID, status).ID
 	}
 	overtaken := write("order.moved", "O-1", outbox.StatusFailed)
+	// As if it had been exhausted before its subscriber became ordered.
+	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set passed_in = generation where id = $1`, overtaken); err != nil {
+		t.Fatal(err)
+	}
 	write("order.cancelled", "O-1", outbox.StatusDispatched)
 	latest := write("order.moved", "O-2", outbox.StatusFailed)
 	repaired.Store(true)

@@ -77,7 +77,7 @@ func newEveryState(t *testing.T) everyState {
 		switch d.AggregateID {
 		case "busy":
 			return mesh.RetryAfter(time.Hour, errors.New("the mailbox is busy"))
-		case "bad":
+		case "bad", "bad-2", "bad-3":
 			return mesh.Permanent(errors.New("no such mailbox"))
 		}
 		return nil
@@ -92,7 +92,9 @@ func newEveryState(t *testing.T) everyState {
 	publishOrder(t, env, "acme")
 	writeTo(env, "mail", "busy", 2)
 	writeTo(env, "mail", "good", 6)
-	bad := writeTo(env, "mail", "bad", 3)
+	bad := writeTo(env, "mail", "bad", 1)
+	writeTo(env, "mail", "bad-2", 1)
+	writeTo(env, "mail", "bad-3", 1)
 	later := receipt(1, 0)
 	later.NotBefore = time.Now().Add(time.Hour)
 	env.Write(later)

@@ -59,7 +59,7 @@ export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
   };
   const hasTab = (state: string) => state !== 'postponed' || !!c?.postponed || current === state;
   const due = states.filter((state) => state !== 'scheduled');
-  const total = apart ? number(due.reduce((n, state) => n + (apart[state] ?? 0), 0)) + (due.some((state) => apart.atLeast?.includes(state)) ? '+' : '') : undefined;
+  const total = c ? number(due.reduce((n, state) => n + (c[state] ?? 0), 0)) + (due.some((state) => c.atLeast?.includes(state)) ? '+' : '') : undefined;
   return (
     <nav class="seg tabs" aria-label="State">
       {tab('', total, <span title="All events that are due. Scheduled events have only their own tab.">All</span>)}
