@@ -61,7 +61,7 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 		left      int // failures in the view
 		inBuckets int // records and decisions
 	}{
-		{"orders", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, nil, 3, 3}, // the old name
+		{"orders", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, nil, 3, 4}, // the old name
 		{"sales", mesh.RemoveOptions{Forget: true}, mesh.Ended{Records: 2, DeadLetters: 2}, nil, 1, 1},
 		{"sales", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, mesh.ErrNoSubscription, 1, 1},
 		{"mail", mesh.RemoveOptions{}, mesh.Ended{}, nil, 1, 1},

@@ -51,7 +51,7 @@ func (e *env) smallRecords() jetstream.Stream {
 }
 
 // The last tenth of the bucket of failure records is not for new ones. Where no row counts an event's attempts, it has some and then waits for room;
-// meanwhile its subscription's other events go on, and ordered ones keep their lease.
+// meanwhile its subscription's other events go on.
 func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	t.Parallel()
 	e := start(t)
@@ -82,6 +82,7 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	})
 	e.handleOn(m, with(letters, one))
 	first := e.event("mail")
+	first.Source = "" // so it has no row
 	e.publish(first)
 	await(t, "events to be held back for want of room", func() bool {
 		return len(mailed.of(first.ID)) == tries-1 && log.count("no room for new failure records") > 0

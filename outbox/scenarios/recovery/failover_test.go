@@ -71,7 +71,7 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 					ids[consumer] = append(ids[consumer], w.Row.ID)
 				}
 			}
-			p.AwaitCount(outbox.StatusDispatching, 30)
+			p.AwaitCount(outbox.StatusDispatching, 26) // of the ordered events, only the first
 			p.Part(t)
 			if test.stopped {
 				stop()

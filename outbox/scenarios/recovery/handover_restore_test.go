@@ -131,9 +131,8 @@ func TestOwnerThatReturnsAfterATapGetsTheEventsOfALostStore(t *testing.T) {
 	if err := before.Admin.Place(t.Context(), before.owner(true)); err != nil {
 		t.Fatal(err)
 	}
-	before.awaitOrders(outbox.StatusDispatching, 3) // handed over
+	before.awaitOrders(outbox.StatusDispatching, 1) // handed over
 	ids = append(ids, before.write(3)...)
-	before.awaitOrders(outbox.StatusDispatching, 6)
 	before.awaitCopies(ids)
 	stop()
 

@@ -316,7 +316,7 @@ func TestMoveOfAnOrderedOwnerWaitsForTheHandover(t *testing.T) {
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(5)
 	requireNoError(t, l.Admin.Place(t.Context(), l.owner(true)))
-	l.awaitOrders(outbox.StatusDispatching, 5)
+	l.awaitOrders(outbox.StatusDispatching, 1)
 	ids = append(ids, l.write(5)...)
 	op := outbox.Operator{DB: l.Pool, Mesh: l.Admin}
 	_, err := op.Move(t.Context(), mesh.Move{From: "orders", To: "sales", Wait: 100 * time.Millisecond}, outbox.MoveOptions{NoInbox: true})

@@ -45,7 +45,9 @@ func newDumped(t *testing.T) *dumped {
 	d.AwaitCount(outbox.StatusDispatched, 1)
 	stop()
 	d.publish(1, 2)
-	d.AwaitCount(outbox.StatusDispatching, 2)
+	meshtest.Await(t, "both copies, and their message", func() bool {
+		return scan[int](t, d.Env, `select count(*) from mesh.outbox`) == 3 && d.Count(outbox.StatusDispatching) > 0
+	})
 	d.run("pg_dump", "-Fc", "-f", d.file)
 	stop = d.subscribe()
 	d.publish(3, 4)
