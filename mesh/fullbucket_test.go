@@ -50,12 +50,11 @@ func (e *env) smallRecords() jetstream.Stream {
 	return records
 }
 
-// The last tenth of the bucket of failure records is not for new ones. Where no row counts an event's attempts, it has some and then waits for room;
-// meanwhile its subscription's other events go on.
-func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
+// The last tenth of the bucket of failure records is not for new ones.
+func TestNewFailuresAreRetriedWithoutRoomInTheirBucket(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	records := e.smallRecords()
+	e.smallRecords()
 	for i := range 46 {
 		e.publishRaw(e.recordSubject("gone", fmt.Sprint(i)), nil, make([]byte, 4000))
 	}
@@ -84,17 +83,10 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	first := e.event("mail")
 	first.Source = "" // so it has no row
 	e.publish(first)
-	await(t, "events to be held back for want of room", func() bool {
-		return len(mailed.of(first.ID)) == tries-1 && log.count("no room for new failure records") > 0
-	})
+	e.awaitSettled("mail", 1)
 	if n := log.count("no room for new failure records"); n != 1 {
 		t.Errorf("%d lines say that there is no room", n)
 	}
-
-	if err := records.Purge(t.Context(), jetstream.WithPurgeSubject(e.recordSubject("gone", "*"))); err != nil {
-		t.Fatal(err)
-	}
-	e.awaitSettled("mail", 1)
 	if n := len(mailed.of(first.ID)); n != tries {
 		t.Errorf("%d calls, want %d", n, tries)
 	}

@@ -13,7 +13,9 @@ update {{schema}}.outbox set updated_at = now(), tracked_status = case when publ
 where tracked_status = 'held' and (headers ?| array['flow-key', 'jetmesh-recurring'] or event_type = 'flow.timer' or consumer = 'jetmesh-commands');
 
 -- No event waits in a process any more.
-create or replace function {{schema}}.follow_failure() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+do $$
+declare
+    body constant text := $body$
 declare
     kind text;
 begin
@@ -46,6 +48,17 @@ begin
         update {{schema}}.failure set error_text = {{schema}}.error_searchable(new.error_message) where seq = new.seq;
     end if;
     return null;
+end $body$;
+
+    f constant regprocedure := '{{schema}}.follow_failure()';
+    creator constant regrole := (select proowner from pg_proc where oid = f);
+begin
+    if not pg_has_role(creator, 'usage') then
+        raise insufficient_privilege using message = format(
+            'role %s owns follow_failure() in schema {{schema}}: migrate as that role, or give the function to %I', creator, current_user);
+    end if;
+    -- The function's present header has an operator's settings, which a plain "create or replace" would reset.
+    execute format('%s as %L', split_part(pg_get_functiondef(f), E'\nAS $', 1), body);
 end $$;
 alter table {{schema}}.outbox drop column if exists wait_since;
 alter table {{schema}}.failure drop column if exists planned_in_order;
