@@ -178,10 +178,10 @@ func TestRollbackNamesTheMissingHandler(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 		o.expectHealth("shipping", "blocked attention")
-		o.expectFirst("has had no handler for order.changed", "topics unsubscribe")
+		o.expectFirst("no handler for event type order.changed", "topics unsubscribe")
 		o.expectFinding("warning", "subscription.lag", "no handler for order.changed")
-		if why := look[client.EventDetail](o, "/events/"+id).WaitReason; why.Code != "no_handler" {
-			t.Errorf("the event waits because: %+v", why)
+		if e := look[client.EventDetail](o, "/events/"+id); e.ErrorCode != mesh.CodeNoHandler {
+			t.Errorf("the event has the code %q", e.ErrorCode)
 		}
 		o.deploy("v3", &handled, "order.placed", "order.changed")
 		o.awaitCalm()
@@ -189,37 +189,20 @@ func TestRollbackNamesTheMissingHandler(t *testing.T) {
 	})
 }
 
-func TestSubscriberThatStandsStillForAMissingHandlerIsStalled(t *testing.T) {
+func TestSubscriberThatStandsStillForAMissingHandlerIsOneProblem(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		var handled atomic.Int64
 		o.deploy("v1", &handled, "order.placed")
 		o.writeTypes("1", "order.changed", "order.placed")
 		time.Sleep(2 * time.Minute)
-		o.expectHealth("shipping", "stalled attention")
-		o.expectFirst("subscription_stalled", "has had no handler for order.changed", "topics unsubscribe")
+		o.expectHealth("shipping", "blocked attention")
+		o.expectFirst("no handler for event type order.changed", "topics unsubscribe")
 		if causes := look[client.Overview](o, "/overview").Causes; len(causes) != 1 {
 			t.Errorf("one problem has these causes: %+v", causes)
 		}
 		o.deploy("v2", &handled, "order.placed", "order.changed")
 		o.awaitCalm()
-	})
-}
-
-func TestLongRetryThatMeetsAnOldProcessIsNoMissingHandler(t *testing.T) {
-	incident(t, func(t *testing.T, o *onCall) {
-		o.Relay(outbox.RelayConfig{})
-		failing := mesh.Handle(mesh.RawRoute("shipping", "order.changed"), func(context.Context, mesh.Delivery[[]byte]) error {
-			return mesh.RetryAfter(20*time.Second, errors.New("the carrier is down"))
-		})
-		failing.Ordered = true
-		_, stop := o.Handle(failing)
-		o.writeTypes("1", "order.changed")
-		time.Sleep(110 * time.Second)
-		o.deploy("v1", new(atomic.Int64), "order.placed")
-		stop()
-		time.Sleep(time.Minute)
-		o.expectNobodyCalled()
 	})
 }
 

@@ -358,10 +358,10 @@ func TestTeamThatSharesASubscriptionSeesOnlyItsState(t *testing.T) {
 	unpaid.AggregateID = "unpaid"
 	written := s.env.Write(unpaid, meshtest.Event("billing"), meshtest.Event("mail"))
 	postponed, head, ours := written[0].Row.ID, written[1].Row.ID, written[2].Row.ID
-	meshtest.Await(t, "the reasons", func() bool {
-		return decoded[client.EventDetail](s, "GET", "/events/"+ours, "").WaitReason.EventId == head &&
-			decoded[client.EventDetail](s, "GET", "/events/"+postponed, "").WaitReason.Code == "postponed_in_order"
+	meshtest.Await(t, "the reason", func() bool {
+		return decoded[client.EventDetail](s, "GET", "/events/"+postponed, "").WaitReason.Code == "postponed"
 	})
+	s.env.AwaitStatus(ours, outbox.StatusFailed) // it does not wait for another subscriber's event
 	token := s.newToken("mail", "operator@mail")
 	if why := as[client.EventDetail](s, token, "GET", "/events/"+ours, "", 200).WaitReason; strings.Contains(fmt.Sprint(why), head) {
 		t.Errorf("the reason names another team's event: %+v", why)

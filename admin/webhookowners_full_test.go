@@ -180,7 +180,7 @@ func TestReturningOwnerResumesWhereTheEndpointStopped(t *testing.T) {
 	o.removeGo(stop)
 	other := o.write("refunds", "good", "1")
 
-	e := o.create("", 201)
+	e := o.create(`,"ordered":true`, 201)
 	stop = runEndpoints(t, o.Env)
 	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
 	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), exhausted, outbox.Action{By: "ann"}); err != nil {

@@ -167,7 +167,8 @@ func TestEndpointMissesNothingIfItsRouterIsRemovedByMistake(t *testing.T) {
 		t.Fatal(err)
 	}
 	ids := writeOrders(env, 3)
-	env.AwaitCount(outbox.StatusDispatching, 3)
+	env.AwaitCount(outbox.StatusDispatched, 3)
+	env.AwaitCount(outbox.StatusDispatching, 1) // the router's first copy
 
 	if err := m.RemoveSubscription(t.Context(), endpoints.RouterOf("orders"), mesh.RemoveOptions{Forget: true, Force: true}); err != nil {
 		t.Fatal(err)

@@ -127,7 +127,9 @@ func (s *Snapshot) HealthFacts(ctx context.Context, t *Tally) *subhealth.Facts {
 	f.SetSubscribers(s.Topics.Mesh)
 	f.SetDurables(s.Subscriptions)
 	for name, n := range t.failures {
-		f.Failures[name] = subhealth.Failures{Retrying: n.retrying, Exhausted: n.exhausted, Postponed: n.retrying - n.unacked, Planned: n.planned, Overtime: t.overtime[name]}
+		f.Failures[name] = subhealth.Failures{
+			Retrying: n.retrying, Exhausted: n.exhausted, Postponed: n.retrying - n.unacked, Planned: n.planned, Overtime: t.overtime[name], Held: t.held[name],
+		}
 	}
 	for _, g := range t.retrying {
 		n := f.Failures[g.subscription]

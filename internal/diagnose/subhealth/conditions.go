@@ -169,7 +169,7 @@ const slowRemedy = "find what its handlers wait for, such as a lock in their dat
 // timeouts keeps a stall from looking like planned retries. Two events may be one slow event and a new one.
 func (s *subject) timeouts() {
 	d := s.sub.Durable
-	if d == nil || !s.failures.TimedOut || s.waiting <= 2 || s.ages.oldest.IsZero() || IsWebhooks(s.sub) || s.waitsOnPurpose() {
+	if d == nil || !s.failures.TimedOut || s.waiting+s.failures.Held <= 2 || s.ages.oldest.IsZero() || IsWebhooks(s.sub) || s.waitsOnPurpose() {
 		return
 	}
 	since := s.ages.oldest

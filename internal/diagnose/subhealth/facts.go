@@ -58,6 +58,7 @@ type Failures struct {
 	Overtime            view.Overtime // among the retrying ones; they have no attempts left
 	TimedOut            bool          // some are retrying after a timeout
 	UnhandledSince      time.Time     // since when events have waited for a handler of their type
+	Held                int           // the later events of their aggregates, if known
 }
 
 // NoteRetrying notes the error code of events that have been retrying since a time.
