@@ -4,6 +4,7 @@ package topiclog_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -100,11 +101,17 @@ func TestFollowersOfARetryingCopyLeaveRoomForOthers(t *testing.T) {
 	e := newEnv(t)
 	e.subscribe("c", oldest, "a")
 	e.publish("a", 1, 5100)
-	e.exec(e.Pool, `update mesh.topic_event set aggregate_id = seq where seq > $1`, maxParked-100)
+	e.exec(e.Pool, `update mesh.topic_event set aggregate_id = 'other' where seq = 5100`)
+	sub := mesh.Handle(mesh.RawRoute("c", "a"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.AggregateID == "other" {
+			return nil
+		}
+		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
+	})
+	sub.Ordered = true
+	e.Handle(sub)
 	e.relay()
-	e.awaitReport("a stopped subscriber", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedUnsettled })
-	e.exec(e.Pool, `update mesh.outbox set status = 'failed', tracked_status = 'failed', next_retry_at = now() + interval '1 day' where seq = 1`)
-	await(e, 5100, copiesOf, "c")
+	e.AwaitCount(outbox.StatusDispatched, 1)
 }
 
 func TestCopiesWaitForASubscriberThatHasOnlyTaps(t *testing.T) {

@@ -170,7 +170,8 @@ func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
 	// A written event that forwards the header is not a copy.
 	scan[string](e, `select mesh.write('c', 'a', 'order', 'O-1', '100', headers => jsonb_build_object($1::text, min(id::text)))::text from mesh.topic_event`, mesh.PublishedIDHeader)
 	e.publish("a", 4, 300)
-	await(e, 0, `select 301 - count(published_at) from mesh.outbox`)
+	await(e, 301, `select count(*) from mesh.outbox`)
+	await(e, 4, `select count(published_at) from mesh.outbox`) // the others follow the written event
 	e.rebuild("c")
 	e.awaitRun("c", 1)
 	if skipped := e.Count("skipped"); skipped != 297 {
