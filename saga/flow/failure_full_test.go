@@ -229,7 +229,7 @@ func TestReplyChangesAFieldThatAnotherVersionSpellsDifferently(t *testing.T) {
 	w.wantEffects("A", "charge done(R)")
 }
 
-func TestHeldUndoFollowsItsReplayedRequest(t *testing.T) {
+func TestUndoPassesItsExhaustedRequestInAnOrderedParticipant(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	var mended atomic.Bool
 	subs := w.participants()
@@ -245,18 +245,12 @@ func TestHeldUndoFollowsItsReplayedRequest(t *testing.T) {
 	request := query[string](w, `select id::text from mesh.outbox where event_type = 'charge'`)
 	w.AwaitStatus(request, outbox.StatusFailed)
 	w.fire("A")
-	w.await("A", "undoing charge")
-	undo := query[string](w, `select id::text from mesh.outbox where event_type = 'refund'`)
-	meshtest.Await(t, "the undo to be held", func() bool { row, _ := w.Row(undo); return row.Held })
-	w.fire("A")
-	w.await("A", "dead charge undo_timed_out")
+	w.await("A", "undone")
 	mended.Store(true)
 	_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Replay(t.Context(), request, outbox.Action{By: "ada"})
 	w.check(err)
-	w.AwaitStatus(undo, outbox.StatusDispatched)
-	w.act("A", flowstate.ActionRetry)
-	w.await("A", "undone")
-	w.wantEffects("A", "charge refund undone(charge: no answer within 1h0m0s)")
+	w.AwaitStatus(request, outbox.StatusDispatched)
+	w.wantEffects("A", "undone(charge: no answer within 1h0m0s)")
 }
 
 func TestErasedFlowKeepsNoData(t *testing.T) {
