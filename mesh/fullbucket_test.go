@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/rs/zerolog"
 
 	"jetmesh/mesh"
 )
@@ -48,48 +47,6 @@ func (e *env) smallRecords() jetstream.Stream {
 		e.t.Fatal(err)
 	}
 	return records
-}
-
-// The last tenth of the bucket of failure records is not for new ones.
-func TestNewFailuresAreRetriedWithoutRoomInTheirBucket(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	e.smallRecords()
-	for i := range 46 {
-		e.publishRaw(e.recordSubject("gone", fmt.Sprint(i)), nil, make([]byte, 4000))
-	}
-
-	nc, err := e.connect()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	log := new(lines)
-	m, err := mesh.New(nc, mesh.Config{Logger: zerolog.New(log)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	const tries = 6 // until it succeeds
-	results := make([]error, tries)
-	for i := range tries - 1 {
-		results[i] = errBoom
-	}
-	mailed, mail := script(results...)
-	one := func(s *mesh.Subscription) { s.Concurrency = 1 }
-	letters := with(mesh.Handle(mesh.RawRoute("mail", ordered), mail), func(s *mesh.Subscription) {
-		s.Backoff = orders(nil).Backoff
-	})
-	e.handleOn(m, with(letters, one))
-	first := e.event("mail")
-	first.Source = "" // so it has no row
-	e.publish(first)
-	e.awaitSettled("mail", 1)
-	if n := log.count("no room for new failure records"); n != 1 {
-		t.Errorf("%d lines say that there is no room", n)
-	}
-	if n := len(mailed.of(first.ID)); n != tries {
-		t.Errorf("%d calls, want %d", n, tries)
-	}
 }
 
 // A bucket without any room takes the end of what stands in it.

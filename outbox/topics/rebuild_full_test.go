@@ -52,7 +52,9 @@ func TestRebuildDeliversEverythingAgainInOrder(t *testing.T) {
 	_, err := e.op.Mesh.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour))
 	e.check(err)
 	e.publish(31, 40) // their copies of run 1 wait in the stream, and must never run
-	meshtest.Await(t, "the waiting copies", func() bool { return e.count("mesh.outbox where published_at is not null") == 60 })
+	meshtest.Await(t, "the waiting copies", func() bool {
+		return e.count("mesh.outbox") == 60 && e.count("mesh.outbox where status = 'dispatching'") > 0
+	})
 	e.expectRebuilt(2)
 	e.exec(`truncate seen`)
 	e.resume()

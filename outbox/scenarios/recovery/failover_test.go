@@ -83,7 +83,9 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 			}
 			open()
 			if test.stopped {
-				meshtest.Await(t, "the handlers", func() bool { return scan[int](t, p.Env, `select count(*) from effect`) == 15 })
+				meshtest.Await(t, "the handlers", func() bool { // the ordered subscriber's followers need the relay
+					return scan[int](t, p.Env, `select count(*) from effect where event <> all($1)`, ids["ledger"][1:]) == 11
+				})
 				for _, consumer := range []string{"orders", "mail", "stock"} { // a failure without its record yet would be delivered again
 					fixture.AwaitAcked(t, p.Env, consumer, 0)
 				}

@@ -86,5 +86,5 @@ func TestFollowerOfAPostponedEventIsWaiting(t *testing.T) {
 	b.open("/events?state=waiting")
 	b.rowsAre(1)
 	b.open("/events/" + unpaid)
-	b.sees("Its handler has postponed it")
+	b.sees("not paid yet")
 }

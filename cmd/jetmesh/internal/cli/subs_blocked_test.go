@@ -52,8 +52,8 @@ func TestSubsShowNamesHeldAggregates(t *testing.T) {
 	e.MaxAttempts = 1
 	head := o.Write(e, e, e)[0].Row.ID
 	direct := " --nats-url " + server.URL()
-	for _, flag := range []string{"", direct} {
-		o.await("held       account/7: 2 behind event "+head, "subs show ledger"+flag)
+	for flag, label := range map[string]string{"": "held       ", direct: "held        "} {
+		o.await(label+"account/7: 2 behind event "+head, "subs show ledger"+flag)
 		o.expect(exitOK, `"held":`, "", "subs show ledger -o json"+flag)
 	}
 	if out := o.expect(exitOK, head, "", "subs show ledger -o json"+direct); strings.Contains(out, "blockedKeys") {
