@@ -341,6 +341,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 		d.r.limiter.StartAgain(ctx, d.permit, time.Since(w.began))
 	}
 	got := ctx.Err() == nil
+	d.starved = slow && !got
 	if slow && got {
 		d.r.starvation.gotConnection()
 	}

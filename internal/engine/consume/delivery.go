@@ -44,6 +44,8 @@ type delivery struct {
 	line            lineMarks
 	isRepeat        bool // an earlier delivery of a head may have run its handler
 	predatesRestart bool // an earlier run of the server may have delivered the message
+	starved         bool // it has waited in vain for a connection
+	passesOn        bool // its previous delivery has, here; another nak reaches the next process in turn
 	run             *run // nil unless the message has several events
 	isCarried       bool // the event is not the first of its run
 

@@ -92,7 +92,7 @@ func (d *delivery) dropObsolete(ctx context.Context) {
 // else has had them. Forgetting one is safe: it merely returns to its row, and so goes to the end of the stream.
 type handedBack struct {
 	mu   sync.Mutex
-	next map[nextDelivery]bool
+	next map[nextDelivery]bool // whether the event has waited in vain for a connection
 }
 
 type nextDelivery struct {
@@ -120,7 +120,9 @@ func (d *delivery) noteRepeat() {
 	h, key := &d.r.handedBack, d.deliveryNumbered(d.meta.NumDelivered)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	d.isRepeat = d.isRepeat || !h.next[key]
+	starved, known := h.next[key]
+	d.isRepeat = d.isRepeat || !known
+	d.passesOn = starved
 	delete(h.next, key)
 }
 
@@ -165,7 +167,7 @@ func (d *delivery) noteNak() {
 	if h.next == nil || len(h.next) == maxHandedBack {
 		h.next = map[nextDelivery]bool{}
 	}
-	h.next[d.deliveryNumbered(d.meta.NumDelivered+1)] = true
+	h.next[d.deliveryNumbered(d.meta.NumDelivered+1)] = d.starved
 }
 
 func (r *runner) durableCreatedAt() time.Time {

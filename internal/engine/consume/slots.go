@@ -64,7 +64,7 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 		s.surplus.noteDelivery(meta.Sequence.Consumer)
 	}
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
-	refused := s.stopped || s.prefetchedLocked() >= s.r.sub.nearWindow()+s.prefetch.extra
+	refused := s.stopped || d.passesOn || s.prefetchedLocked() >= s.r.sub.nearWindow()+s.prefetch.extra
 	withheld := s.r.recall.Withholds(meta.Sequence.Stream)
 	if !refused && !withheld {
 		s.queueLocked(d, tenant)

@@ -34,7 +34,6 @@ func TestProcessThatHearsNothingFromPostgresLeavesItsEventsToAnother(t *testing.
 func testRelief(t *testing.T, cut linkState) {
 	withTwoProcesses(t, func(t *testing.T, p *processPair) {
 		p.first.set(cut)
-		time.Sleep(7 * time.Second) // or each hand-back would coincide with the expiry of the other's pull request
 		written := p.writeAggregates(10)
 		// The process goes on taking events, and hands each back after half a minute.
 		for end := time.Now().Add(10 * time.Minute); p.Count(outbox.StatusDispatched) < 2+len(written) && time.Now().Before(end); {
