@@ -74,8 +74,10 @@ func (s *shop) rewind(ctx context.Context, f Fault) (e rewindEvidence, err error
 		return e, err
 	}
 	e.End = e.Open
-	if clashes := e.Open.Shop.Clashes; len(clashes) > 0 {
-		if err := s.runClashes(ctx, clashes); err != nil {
+	// The events that a clash has held may be clashes too.
+	for ran := e.Open.Shop.Clashes[:0]; len(e.End.Shop.Clashes) > 0 && !slices.Equal(ran, e.End.Shop.Clashes); {
+		ran = e.End.Shop.Clashes
+		if err := s.runClashes(ctx, ran); err != nil {
 			return e, err
 		}
 		if e.End, err = s.review(ctx); err != nil {
@@ -192,8 +194,12 @@ func (s *shop) awaitAlarm(ctx context.Context, database string) (unnamed []strin
 	return unnamed
 }
 
+// heldByClash is the condition that row o waits for an operator's decision about an earlier event.
+const heldByClash = `(o.tracked_status is not distinct from 'held' and exists (select from mesh.outbox h
+	where (h.consumer, h.aggregate_id) = (o.consumer, o.aggregate_id) and h.seq < o.seq and h.status = 'failed' and h.next_retry_at is null))`
+
 const selectShopIsSettled = `select
-	not exists (select from mesh.outbox where status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
+	not exists (select from mesh.outbox o where status in ('pending', 'dispatching') and not ` + heldByClash + ` or status = 'failed' and next_retry_at is not null)
 	and not exists (select from mesh.topic_event where position is null) and not exists (` + uncopiedEvents + `)`
 
 // review waits for the shop's events to settle, and then reads the ledger and what recover says on both databases.
@@ -204,6 +210,7 @@ func (s *shop) review(ctx context.Context) (r shopReview, err error) {
 	})
 	r.Effects, err = s.effects(ctx)
 	return r, errors.Join(err,
+		s.databases[shopDB].pool.QueryRow(ctx, `select array(select id::text from mesh.outbox o where `+heldByClash+`)`).Scan(&r.Held),
 		s.terminal(shopDB).run(ctx, &r.Shop, "recover", "--dry-run"),
 		s.terminal(ledgerDB).run(ctx, &r.Ledger, "recover", "--dry-run"))
 }

@@ -29,6 +29,7 @@ type shopReview struct {
 	Unsettled    error
 	Effects      []shopEffect  // in the order in which they were written
 	Shop, Ledger recoverResult // of a dry run on each database
+	Held         []string      // the ids of the events that wait behind a clash
 }
 
 // RewindCounts shows what one Rewind proves.
@@ -144,6 +145,10 @@ func (o *rewindOracle) checkOnce() {
 		o.addFinding("rewind-once", "%v", err)
 	}
 	before, after := countEffects(o.Open.Effects), countEffects(o.End.Effects)
+	held := map[shopEffect]bool{}
+	for _, id := range o.Open.Held {
+		held[o.Messages[id]] = true
+	}
 	for _, order := range o.Orders {
 		for _, subscriber := range shopSubscribers {
 			effect := shopEffect{subscriber, order.Serial}
@@ -156,7 +161,7 @@ func (o *rewindOracle) checkOnce() {
 			case !o.kept[order.Serial]:
 			case o.clashed[effect] && before[effect] > 0:
 				wrong("had its effect, and is listed as a clash")
-			case !o.clashed[effect] && before[effect] == 0:
+			case !o.clashed[effect] && !held[effect] && before[effect] == 0:
 				wrong("had no effect, and is not listed as a clash")
 			case after[effect] == 0:
 				wrong("had no effect after its clash was run")

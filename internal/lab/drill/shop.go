@@ -22,6 +22,7 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -314,15 +315,16 @@ func (s *shop) messages(ctx context.Context) (map[string]shopEffect, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read message %d: %w", seq+1, err)
 		}
-		e, err := mesh.ParseMessage(msg.Header, msg.Data)
-		if err != nil || e.Type != orderPlaced.Type {
-			continue // a relay's own message
+		for _, e := range wire.EventsOf(msg.Header, msg.Data) {
+			if e.Type != orderPlaced.Type {
+				continue // a relay's own message
+			}
+			var o shopOrder
+			if err := json.Unmarshal(e.Payload, &o); err != nil {
+				return nil, err
+			}
+			all[e.ID] = shopEffect{e.Consumer, o.Serial}
 		}
-		var o shopOrder
-		if err := json.Unmarshal(e.Payload, &o); err != nil {
-			return nil, err
-		}
-		all[e.ID] = shopEffect{e.Consumer, o.Serial}
 	}
 	return all, nil
 }
