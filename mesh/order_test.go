@@ -4,7 +4,6 @@ package mesh_test
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,32 +20,19 @@ func inOrder(fn mesh.Handler) mesh.Subscription {
 	return s
 }
 
-// runs notes the starts and ends of handlers by aggregate.
+// runs notes the events that have succeeded, by aggregate.
 type runs struct {
-	mu       sync.Mutex
-	running  map[string]int
-	overlaps int
-	done     map[string][]string // event ids that succeeded
-	starts   map[string]int      // by event id
+	mu   sync.Mutex
+	done map[string][]string
 }
 
-func newRuns() *runs {
-	return &runs{running: map[string]int{}, done: map[string][]string{}, starts: map[string]int{}}
-}
+func newRuns() *runs { return &runs{done: map[string][]string{}} }
 
 func (r *runs) around(fn mesh.Handler) mesh.Handler {
 	return func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		r.mu.Lock()
-		r.starts[d.ID]++
-		r.running[d.AggregateID]++
-		if r.running[d.AggregateID] > 1 {
-			r.overlaps++
-		}
-		r.mu.Unlock()
 		err := fn(ctx, d)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.running[d.AggregateID]--
 		if err == nil {
 			r.done[d.AggregateID] = append(r.done[d.AggregateID], d.ID)
 		}
@@ -60,12 +46,6 @@ func (r *runs) of(aggregate string) []string {
 	return slices.Clone(r.done[aggregate])
 }
 
-func (r *runs) started(ev mesh.Event) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.starts[ev.ID]
-}
-
 func ids(events []mesh.Event) (list []string) {
 	for _, ev := range events {
 		list = append(list, ev.ID)
@@ -74,13 +54,6 @@ func ids(events []mesh.Event) (list []string) {
 }
 
 func succeed(context.Context, mesh.Delivery[[]byte]) error { return nil }
-
-func heap() int {
-	runtime.GC()
-	var s runtime.MemStats
-	runtime.ReadMemStats(&s)
-	return int(s.HeapAlloc)
-}
 
 func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
 	t.Parallel()

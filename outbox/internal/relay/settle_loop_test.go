@@ -39,7 +39,7 @@ func TestOnlyABacklogWaitsForMoreOutcomes(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Test(t, func(t *testing.T) {
-			s := &settler{session: &session{}, publisher: &publisher{byID: map[string]*inFlightRow{}}}
+			s := &settler{lines: &lines{}, session: &session{}, publisher: &publisher{byID: map[string]*inFlightRow{}}}
 			for i := range c.inFlight {
 				s.publisher.byID[strconv.Itoa(i)] = nil
 			}
