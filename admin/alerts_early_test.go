@@ -29,7 +29,6 @@ func TestOutageAlertsAfterTwoMinutes(t *testing.T) {
 			})
 		}
 		ledger := failingUntil("ledger", 3*time.Minute, nil)
-		ledger.Ordered = true
 		p.Mesh.Defaults.Tenant = "tenant"
 		p.Handle(failingUntil("labels", 3*time.Minute, nil), ledger,
 			failingUntil("brief", 100*time.Second, nil),

@@ -289,7 +289,6 @@ func TestProblemsOfSubscribersAlertOnce(t *testing.T) {
 	paged(t, func(t *testing.T, p *pagedMesh) {
 		p.relay()
 		holding := returning("ledger", mesh.Permanent(errors.New("closed")))
-		holding.Ordered = true
 		p.Handle(holding, mesh.Handle(mesh.RawRoute("billing", "renamed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 		_, stop := p.Handle(returning("mail", nil))
 		p.AwaitStatus(p.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)

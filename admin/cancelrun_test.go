@@ -79,14 +79,13 @@ func TestCancelledRunCostsNoAttemptAndKeepsItsOrder(t *testing.T) {
 				route := mesh.RawRoute("mail", mesh.AnyType)
 				sub := mesh.Handle(route, handle)
 				switch kind {
-				case "ordered":
-					sub.Ordered = true
 				case "fair":
 					sub.FairBy = "tenant"
 				case "transactional":
 					sub = outbox.Handle(outbox.New(o.Pool), route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error { return handle(ctx, d) })
 				}
 				sub.MaxAttempts = 1
+				sub.Unordered = kind != "ordered"
 				o.Handle(sub)
 				ids := o.writeFor("mail", "1", "1")
 				for i, route := range []string{"cancel", "cancel-and-skip"} {

@@ -146,7 +146,6 @@ func TestPushBeyondTheLimitIsRefused(t *testing.T) {
 func TestCheckDoubtsAnotherAggregateTypeForOrderedReaders(t *testing.T) {
 	w := newContractWorld(t)
 	ordered := readerOf[inCents]("loyalty", "order.placed")
-	ordered.Ordered = true
 	w.env.Handle(ordered, readerOf[inCents]("mail", "order.placed"))
 	writer := writerOf[inCents]("order.placed")
 	writer.AggregateType = "order"

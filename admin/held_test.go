@@ -20,7 +20,6 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 	sub := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the bank is down"))
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("ledger")

@@ -393,7 +393,6 @@ func TestStallDoesNotEndWithItsHandlersTimeout(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() })
-		sub.Ordered = true
 		sub.Timeout = 20 * time.Second
 		o.Handle(sub)
 		for range 5 {

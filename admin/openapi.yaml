@@ -5060,7 +5060,8 @@ components:
         tenant: {type: string, minLength: 1, description: 'it gets only events whose header tenant has this value, and of those only the types that are in the catalogue, or that an operator gives in eventTypes without *. Once set, it cannot be changed'}
         allTenants: {type: boolean, description: 'it gets the events of every tenant, as an owner does. With neither this nor tenant, a new endpoint gets only events without a tenant, and an update keeps the choice'}
         nameTypes: {type: boolean, description: 'in an update by an operator: allow the tenant the types in eventTypes that have no *, even if eventTypes is unchanged'}
-        ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed'}
+        ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; the default of an owner; cannot be changed'}
+        unordered: {type: boolean, description: 'an owner gets the events of an aggregate side by side; cannot be changed'}
         match: {type: object, maxProperties: 10, description: 'headers that an event must have. An update without it keeps it; {} removes it', additionalProperties: {type: string, maxLength: 256}, x-go-type-skip-optional-pointer: false}
         batchSize: {type: integer, minimum: 1, maximum: 100, description: 'above 1 the body is a JSON array of up to so many events. An update without it keeps it'}
         transform: {type: string, maxLength: 4096, description: 'a CEL expression over event and data, whose value is sent; null sends nothing. An update without it keeps it; "" removes it', x-go-type-skip-optional-pointer: false}

@@ -59,7 +59,6 @@ func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t 
 			}
 			return mesh.Postpone(20*time.Second, errors.New("not paid yet"))
 		})
-		sub.Ordered = true
 		sub.Concurrency = 2
 		sub.Timeout = 10 * time.Second
 		o.Handle(sub)
@@ -94,8 +93,8 @@ func TestEventBehindAPlannedRetryIsNotCalledStalled(t *testing.T) {
 			sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 				return mesh.RetryAfter(time.Hour, errors.New("the carrier is closed"))
 			})
-			sub.Ordered = consumer == "ordered"
-			if !sub.Ordered {
+			sub.Unordered = consumer != "ordered"
+			if sub.Unordered {
 				sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
 			}
 			o.Handle(sub)
@@ -224,7 +223,6 @@ func TestOrderedEventThatIsPostponedAfterAFailureIsNoFailure(t *testing.T) {
 			}
 			return mesh.Postpone(20*time.Second, errors.New("not paid yet"))
 		})
-		sub.Ordered = true
 		_, stop := o.Handle(sub)
 		unpaid := o.writeFor("shipping", "1", "2")
 		time.Sleep(30 * time.Second)

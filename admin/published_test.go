@@ -170,7 +170,6 @@ func TestEraseOfAHeldAggregateReleasesNoneOfItsEvents(t *testing.T) {
 			}
 			return nil
 		})
-	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
 	runStatements(t, env, `select mesh.publish('order.placed', 'order', 'O-1', n::text::jsonb) from generate_series(1, 20) n`)

@@ -75,7 +75,6 @@ func TestChartCountsEachSuccessOnce(t *testing.T) {
 			return nil
 		}
 		plain, ordered := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle), mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), handle)
-		ordered.Ordered = true
 		time.Sleep(5 * time.Second)
 		for i := range 2 { // each process ends before its next report
 			_, stop := o.Handle(plain, ordered)

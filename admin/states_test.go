@@ -94,12 +94,9 @@ func TestCountsEqualListsWhileEventsWait(t *testing.T) {
 	defer close(w.release)
 	slow, inOrder, held := w.on("slow"), w.on("in-order"), w.on("held")
 	slow.Concurrency = 1
-	inOrder.Ordered = true
-	held.Ordered = true
 	retried := mesh.Handle(mesh.RawRoute("retried", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
 	})
-	retried.Ordered = true
 	started(t, env, w.on("stopped"))()
 	started(t, env, w.on("paused"), slow, inOrder, held, retried)
 	s.pause("paused")

@@ -47,7 +47,6 @@ func shipping(delay time.Duration) mesh.Subscription {
 		}
 		return mesh.Postpone(delay, errors.New("not paid yet"))
 	})
-	sub.Ordered = true
 	return sub
 }
 
@@ -146,7 +145,6 @@ func (o *onCall) deploy(instance string, handled *atomic.Int64, types ...string)
 			handled.Add(1)
 			return nil
 		})
-		sub.Ordered = true
 		subs = append(subs, sub)
 	}
 	_, stop = service.Handle(subs...)

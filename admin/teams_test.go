@@ -350,7 +350,6 @@ func TestTeamThatSharesASubscriptionSeesOnlyItsState(t *testing.T) {
 			return mesh.RetryAfter(time.Hour, errors.New("down"))
 		})
 		sub.Name = "shop"
-		sub.Ordered = true
 		subs = append(subs, sub)
 	}
 	s.env.Handle(subs...)

@@ -121,7 +121,6 @@ func (o *ownerSwap) inGo(consumer string) mesh.Subscription {
 		return nil
 	})
 	sub.Name = "payments"
-	sub.Ordered = true
 	return sub
 }
 
@@ -213,7 +212,7 @@ func TestNewOwnerTakesOverFromAnEndpointByAMove(t *testing.T) {
 	}
 	o.remove(e)
 	sub := o.inGo("pay")
-	sub.Ordered = false
+	sub.Unordered = true
 	o.Handle(sub)
 	id := o.write("pay", "good", "1")
 	o.AwaitStatus(id, outbox.StatusDispatched)

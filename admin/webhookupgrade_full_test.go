@@ -60,7 +60,7 @@ func newTapEndpoint(t *testing.T, depth int64) *tapEndpoint {
 }
 
 func (e *tapEndpoint) storeTap(name, consumer string) jetstream.Consumer {
-	cfg := registry.DurableConfig(e.m.Names, name, []string{consumer}, time.Minute, true)
+	cfg := registry.DurableConfig(e.m.Names, name, []string{consumer}, time.Minute, registry.Order{Ordered: true})
 	cfg.Durable = taps.FormerDurable(name)
 	cfg.Metadata["mesh.kind"] = taps.FormerKind
 	durable, err := e.m.JetStream().CreateConsumer(e.t.Context(), e.m.Names.EventsStream(), cfg)

@@ -20,7 +20,7 @@ func TestShortAwaitHandlerExpires(t *testing.T) {
 			sub := orders(fn)
 			sub.AwaitHandler = soon
 			sub.MaxAttempts = 1
-			sub.Ordered = inOrder
+			sub.Unordered = !inOrder
 			e.handle(sub)
 			ev := e.event("orders")
 			// Without a row, NATS redelivers it.

@@ -77,7 +77,8 @@ var testLog = func() zerolog.Logger {
 
 // An env is a server with the streams of a mesh, seen with the eyes of an operator.
 type env struct {
-	asHeads bool // publish marks messages as a relay does for an ordered subscription
+	// asHeads makes publish mark its messages as a relay does. Without it nobody keeps an order, so subscriptions are Unordered.
+	asHeads bool
 
 	mesh.Names
 	t       testing.TB
@@ -160,7 +161,10 @@ func (e *env) handle(subs ...mesh.Subscription) *process {
 
 func (e *env) handleOn(m *mesh.Mesh, subs ...mesh.Subscription) *process {
 	e.t.Helper()
-	m.Handle(subs...)
+	for _, s := range subs {
+		s.Unordered = s.Unordered || !e.asHeads
+		m.Handle(s)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{Mesh: m, cancel: cancel, done: make(chan struct{})}
 	go func() {

@@ -38,7 +38,6 @@ func BenchmarkLimitAtADistance(b *testing.B) {
 			}
 			sub := orders(handle)
 			sub.Limit = mesh.Limit{Concurrency: 3}
-			sub.Ordered = c.ordered
 			e.asHeads = c.ordered
 			e.bind(sub)
 			e.publishAtOnce(6000, func(int) mesh.Event { return e.event("orders") })
@@ -46,7 +45,7 @@ func BenchmarkLimitAtADistance(b *testing.B) {
 			for range c.processes {
 				first := sync.OnceFunc(func() { served.Add(1) })
 				own := orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error { first(); return handle(ctx, d) })
-				own.Limit, own.Ordered = sub.Limit, sub.Ordered
+				own.Limit = sub.Limit
 				processes = append(processes, e.handleOn(e.distant(c.trip), own))
 			}
 			await(b, "the first handlers", func() bool { return starts.Load() > 3 })

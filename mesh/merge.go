@@ -134,7 +134,7 @@ func (s *merged) add(other Subscription) error {
 	mergeSetting(&errs, s.Name, "backoff.cap", &s.Backoff.Cap, other.Backoff.Cap)
 	mergeSetting(&errs, s.Name, "awaitHandler", &s.AwaitHandler, other.AwaitHandler)
 	mergeSetting(&errs, s.Name, "start", &s.Start, other.Start)
-	mergeSetting(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
+	mergeSetting(&errs, s.Name, "unordered", &s.Unordered, other.Unordered)
 	mergeSetting(&errs, s.Name, "anyDatabase", &s.AnyDatabase, other.AnyDatabase)
 	mergeSetting(&errs, s.Name, "fairBy", &s.FairBy, other.FairBy)
 	return errors.Join(errs...)
@@ -183,7 +183,9 @@ func (s *merged) complete() error {
 	s.MaxRetries = cmp.Or(s.MaxRetries, bounds.DefaultMaxRetries)
 	s.Concurrency = cmp.Or(s.Concurrency, 16)
 	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute) // of jetmesh's own handlers, which limit each of their calls
-	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
+	s.SetsAckWait = s.AckWait != 0
+	s.AckWait = cmp.Or(s.AckWait, defaults.AckWait)
+	s.Ordered = !s.Unordered
 	s.AwaitHandler = defaults.Wait(s.AwaitHandler, defaults.AwaitHandler)
 	s.RetryFor = defaults.Wait(s.RetryFor, 0)
 	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}

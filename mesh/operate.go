@@ -52,8 +52,7 @@ func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (Subscriptio
 
 // SetSubscription changes the settings of a running subscription. Its processes drain for at most wait (default 2 min),
 // then continue from the same position with the new settings. It returns a [ChangeError] if a process does not
-// stop in time, or if it would turn off Ordered for a process whose code sets it. It
-// needs the admin role, and is safe to call again after an error.
+// stop in time. It needs the admin role, and is safe to call again after an error.
 func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
 	return m.registry.SetSubscription(ctx, name, to, wait)
 }

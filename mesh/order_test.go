@@ -5,17 +5,17 @@ package mesh_test
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"jetmesh/internal/engine/registry"
 	"jetmesh/mesh"
 )
 
 // inOrder is the subscription of these tests.
 func inOrder(fn mesh.Handler) mesh.Subscription {
 	s := orders(fn)
-	s.Ordered = true
 	s.AckWait = ackWait
 	return s
 }
@@ -55,20 +55,53 @@ func ids(events []mesh.Event) (list []string) {
 
 func succeed(context.Context, mesh.Delivery[[]byte]) error { return nil }
 
-func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
+func TestLatestCodeDecidesTheOrderUnlessAnOperatorHasSetIt(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	sub := inOrder(succeed)
-	sub.Ordered = false
-	e.bind(sub)
-	if err := e.runError(inOrder(succeed)); !strings.Contains(err.Error(), "jetmesh subs set orders --ordered") {
-		t.Errorf("an ordered process of an unordered subscription: %v", err)
+	e.asHeads = true
+	expect := func(when string, ordered bool) {
+		t.Helper()
+		if got := registry.OrderOf(e.durable("orders").Config).Ordered; got != ordered {
+			t.Fatalf("%s: ordered is %t", when, got)
+		}
 	}
-	e = start(t)
-	other := mesh.Handle(mesh.RawRoute("orders", "order.paid"), succeed)
-	e.handle(inOrder(succeed), other)
-	await(t, "the ordered durable of two handlers, one of which leaves it open", func() bool {
-		c := e.durable("orders")
-		return c != nil && c.Config.Metadata["mesh.ordered"] == "true"
-	})
+	deploy := func(unordered bool) *process {
+		t.Helper()
+		sub := orders(succeed)
+		sub.Unordered = unordered
+		p := e.handle(mesh.Handle(mesh.RawRoute("orders", "order.paid"), succeed), sub)
+		if err := p.WaitStarted(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	set := func(to mesh.Settings) {
+		t.Helper()
+		if err := e.mesh(mesh.Config{}).SetSubscription(t.Context(), "orders", to, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	old := deploy(true)
+	expect("one of two handlers says Unordered", false)
+	next := deploy(false)
+	expect("a deploy without it", true)
+	set(mesh.Settings{AckWait: 20 * time.Second}) // both bind again
+	next.stop()
+	ev := e.event("orders")
+	e.publish(ev)
+	e.awaitFinal(ev.ID)
+	expect("the old process has bound again", true)
+	old.stop()
+
+	set(mesh.Settings{Ordered: new(false)})
+	deploy(false).stop()
+	expect("a restart after an operator's change", false)
+	if err := e.js.DeleteConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
+		t.Fatal(err)
+	}
+	deploy(false).stop()
+	expect("the durable was made again", false)
+	deploy(true).stop()
+	deploy(false).stop()
+	expect("the code has agreed, and changed again", true)
 }

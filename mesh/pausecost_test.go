@@ -60,7 +60,7 @@ func TestPauseWorksWhileAnotherSubscriptionHasNoLeader(t *testing.T) {
 	e := on(t, smallCluster, func(opts ...nats.Option) (*nats.Conn, error) { return mesh.Connect(cluster.URL(), opts...) })
 	e.place("orders")
 	// A durable with one replica stays without a leader while its server is down.
-	lone := registry.DurableConfig(e.Names, "lone", []string{"lone"}, time.Minute, false)
+	lone := registry.DurableConfig(e.Names, "lone", []string{"lone"}, time.Minute, registry.Order{})
 	lone.Replicas = 1
 	meta := cluster.MetaLeader()
 	var killed *natstest.Node

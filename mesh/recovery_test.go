@@ -38,8 +38,7 @@ func TestSuspectsRunOneAfterTheOtherAndHoldUpNobody(t *testing.T) {
 				running.Add(-1)
 				return nil
 			}))
-			sub.Ordered = mode == "ordered"
-			e.asHeads = sub.Ordered
+			e.asHeads = mode == "ordered"
 			if mode == "limited" {
 				sub.Limit = mesh.Limit{Concurrency: 2, Rate: 100}
 			}

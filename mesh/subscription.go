@@ -44,7 +44,7 @@ type Subscription struct {
 	Limit Limit
 	// Timeout of one handler run; default 30 s, at most 1000 h.
 	Timeout time.Duration
-	// AckWait is how long the server waits for an ack or a heartbeat before it redelivers; default 30 s, at least 1 s.
+	// AckWait is how long the server waits for an ack or a heartbeat before it redelivers; default 10 s, at least 1 s.
 	// Running handlers send a heartbeat every AckWait/3. Once the durable exists, the durable's value applies: change
 	// it with [Mesh.SetSubscription] or jetmesh subs set.
 	AckWait time.Duration
@@ -52,11 +52,14 @@ type Subscription struct {
 	Backoff Backoff
 	// Start is where a new [Tap] begins. Other subscribers have none.
 	Start Start
-	// Ordered handles each aggregate's events one at a time, in commit order, on any number of processes. Later events
-	// wait in the outbox while one is retrying, postponed or exhausted. Default false. If the durable is ordered, every
-	// process keeps the order, whatever this field says. If the durable is unordered, setting Ordered is an error: change
-	// the durable with [Mesh.SetSubscription] or jetmesh subs set.
-	Ordered bool
+	// Unordered is for independent jobs: the events of an aggregate run side by side, and none waits for a failed one.
+	//
+	// By default each aggregate's events are handled one at a time, in commit order, on any number of processes. Later
+	// events wait in the outbox while one is retrying, postponed or exhausted.
+	//
+	// A deploy may change it: the process that started last decides. What an operator sets with [Mesh.SetSubscription] or
+	// jetmesh subs set stays until the code agrees.
+	Unordered bool
 	// AnyDatabase lets processes on different databases share the events, for databases that are interchangeable. Each has
 	// its own inbox, so a redelivered event may take effect in two. Default false: a subscription with transactional
 	// handlers is bound to the first database that runs it, and a process on another one takes none of its events until

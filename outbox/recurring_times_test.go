@@ -240,7 +240,6 @@ func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 		last := fixture.Take(t, got).Time
 
 		refused := env.NewMesh()
-		sub.Ordered = true
 		refused.Handle(sub, version(2*time.Hour))
 		if err := refused.Run(t.Context()); err == nil || !scan[bool](t, env, `select every = '20 s' from mesh.recurring`) {
 			t.Errorf("a start that ended with %v has changed the schedule", err)

@@ -48,7 +48,6 @@ func recordPlaced(t *testing.T, env *meshtest.Env, consumer string, from mesh.Fr
 		_, err := tx.Exec(ctx, `insert into heard values (default, $1, $2, $3, $4)`, d.Consumer, d.AggregateID, d.Data.N, d.PublishedID())
 		return err
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 }
 
@@ -207,7 +206,6 @@ func TestSubscriberIsNotRegisteredWithoutItsOrderedDurable(t *testing.T) {
 	meshtest.Await(t, "the durable", func() bool { list, _ := unordered.Durables(t.Context()); return len(list) == 1 })
 	stop()
 	sub := mesh.Handle(placedTopic.Subscriber("mail", mesh.FromOldest), ignorePlaced)
-	sub.Ordered = true
 	m.Handle(sub)
 	if err := m.Run(t.Context()); err == nil {
 		t.Fatal("Run accepted an unordered durable")

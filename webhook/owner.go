@@ -26,6 +26,7 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
 		s.Name = cmp.Or(cfg.Name, consumer)
 		s.MaxAttempts = cfg.MaxAttempts
+		s.Unordered = cfg.Unordered
 		if cfg.MaxAttempts == 0 {
 			s.RetryFor = defaults.RetryFor
 		}

@@ -91,6 +91,7 @@ func Subscription(cfg Config) mesh.Subscription {
 	h, err := newHandler(cfg)
 	s := meshaccess.Private.BuiltIn(mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle))
 	s.Name = cfg.Name
+	s.Unordered = true // an aggregate's events may go to different endpoints
 	s.MaxAttempts = cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)
 	s.Backoff = cfg.Backoff
 	if err != nil {

@@ -26,8 +26,10 @@ type TapConfig struct {
 	// Admit is a last filter that can fail. Its error is the handler's.
 	Admit func(context.Context, mesh.Delivery[[]byte]) (bool, error)
 
-	Ordered bool // see [mesh.Subscription]
-	Batch   int  // maximum events per request, up to 100, see [BatchType]; default 1
+	// Ordered makes a [Tap] or a [Sender] send an aggregate's events one at a time. An [Owner] does so unless it is Unordered.
+	Ordered, Unordered bool
+
+	Batch int // maximum events per request, up to 100, see [BatchType]; default 1
 	// Transform returns the JSON to send in place of an event's payload, or nil to skip the event. An error makes the
 	// event a dead letter.
 	Transform func(context.Context, *mesh.Event) ([]byte, error)
@@ -61,6 +63,7 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 			return h.deliverWhenReady(ctx, d)
 		}))
 		s.MaxAttempts = cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)
+		s.Unordered = !cfg.Ordered
 		return s
 	})
 }
@@ -83,6 +86,9 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	}
 	if cfg.Endpoint.URL == "" {
 		return nil, &mesh.FieldError{Field: "url", Reason: "is missing"}
+	}
+	if cfg.Ordered && cfg.Unordered {
+		return nil, &mesh.FieldError{Field: "unordered", Reason: "cannot be given with Ordered: leave out one of the two"}
 	}
 	if cfg.Batch < 0 || cfg.Batch > maxBatchSize {
 		return nil, &mesh.FieldError{Field: "batch", Reason: "must be 0 to 100"}
@@ -108,7 +114,6 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 		}
 		s.Backoff = cfg.Backoff
 		s.Start = cfg.Start
-		s.Ordered = cfg.Ordered
 		s.Concurrency = min(h.endpoints[defaultKey].Concurrency*max(cfg.Batch, 1), 10_000)
 		list = append(list, s)
 	}

@@ -4690,7 +4690,7 @@ type WebhookEndpointInput struct {
 	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
 	Oauth *WebhookOAuth `json:"oauth,omitempty"`
 
-	// Ordered the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed
+	// Ordered the events of an aggregate are sent one at a time, and a failed one blocks its followers; the default of an owner; cannot be changed
 	Ordered bool `json:"ordered,omitempty,omitzero"`
 
 	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (for 23 hours, unless maxRetries is set). It cannot be changed
@@ -4726,6 +4726,9 @@ type WebhookEndpointInput struct {
 
 	// Transform a CEL expression over event and data, whose value is sent; null sends nothing. An update without it keeps it; "" removes it
 	Transform *string `json:"transform,omitempty"`
+
+	// Unordered an owner gets the events of an aggregate side by side; cannot be changed
+	Unordered bool `json:"unordered,omitempty,omitzero"`
 
 	// Url http or https; shown without its path
 	Url string `json:"url"`

@@ -20,7 +20,7 @@ func (s *Server) awaitAdmission(ctx context.Context, m *mesh.Mesh, console net.L
 		err := s.cfg.Schema.RefuseCopy(ctx, s.cfg.DB)
 		unanswered := err != nil && !errors.Is(err, outbox.ErrCopy)
 		if err == nil {
-			err = s.place(ctx, m)
+			err = m.Place(ctx, s.cfg.Subscriptions...) // or the relay would take the first events for those of an unknown consumer
 		}
 		switch {
 		case err == nil:
@@ -34,31 +34,6 @@ func (s *Server) awaitAdmission(ctx context.Context, m *mesh.Mesh, console net.L
 		}
 	}
 	return ctx.Err()
-}
-
-// place creates the durables, so that the relay does not take the first events for those of an unknown consumer. It
-// first turns on the order that the code asks for. Elsewhere an operator does that, since other processes may be running.
-func (s *Server) place(ctx context.Context, m *mesh.Mesh) error {
-	durables, err := m.Durables(ctx)
-	if err != nil {
-		return err
-	}
-	for _, d := range durables {
-		var to mesh.Settings
-		for _, sub := range s.cfg.Subscriptions {
-			if sub.Name == d.Subscription && sub.Ordered && !d.Ordered {
-				to.Ordered = new(true)
-			}
-		}
-		if to == (mesh.Settings{}) {
-			continue
-		}
-		if err := m.SetSubscription(ctx, d.Subscription, to, 0); err != nil {
-			return err
-		}
-		s.cfg.Logger.Info().Str("subscription", d.Subscription).Msg("turned on Ordered, as the code asks")
-	}
-	return m.Place(ctx, s.cfg.Subscriptions...)
 }
 
 func (s *Server) waitForOperator(err error) {

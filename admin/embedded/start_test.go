@@ -90,7 +90,7 @@ func TestDeployTurnsOrderOn(t *testing.T) {
 	dir := t.TempDir()
 	for _, ordered := range []bool{false, true} {
 		subs := orders(nil)
-		subs[0].Ordered = ordered
+		subs[0].Unordered = !ordered
 		id := s.write()
 		i := s.start("shop", embedded.Config{Dir: dir, Subscriptions: subs}).awaitActive()
 		s.AwaitStatus(id, "dispatched")

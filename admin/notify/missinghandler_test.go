@@ -23,7 +23,6 @@ func TestMissingHandlerAlertsWithoutAFurtherWait(t *testing.T) {
 	n, _ := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
 	create(t, n, notify.Rule{Source: notify.SourceSubscriptionUnhealthy, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
 	sub := mesh.Handle(mesh.RawRoute("shipping", "order.paid"), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	env.Write(meshtest.Event("shipping"))

@@ -31,7 +31,7 @@ func TestOutageWithinRetryForIsReportedAndSoIsItsEnd(t *testing.T) {
 		})
 		sub.MaxAttempts = attempts
 		sub.RetryFor = time.Hour
-		sub.Ordered = consumer == "ledger"
+		sub.Unordered = consumer != "ledger"
 		env.Write(meshtest.Event(consumer))
 		return sub
 	}

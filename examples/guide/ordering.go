@@ -20,6 +20,5 @@ func OrderView(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 			_, err := tx.Exec(ctx, `update order_view set status = 'paid' where id = $1`, d.Data.ID)
 			return err
 		})
-	placed.Ordered = true // for both handlers, since they have one name
 	return []mesh.Subscription{placed, paid}
 }

@@ -19,7 +19,7 @@ func changes(committed, now shape.File) (lines []string) {
 			lines = append(lines, title(old.Type, old.Consumer, old.Reply)+": would no longer be written")
 		}
 		if changed := now.NewAggregateType(old); changed != "" {
-			lines = append(lines, fmt.Sprintf("%s: its aggregate type %q would become %q, so Ordered readers would get old and new events in any order",
+			lines = append(lines, fmt.Sprintf("%s: its aggregate type %q would become %q, so its readers would get old and new events in any order",
 				title(old.Type, old.Consumer, old.Reply), old.AggregateType, changed))
 		}
 		for _, w := range now.Writers {

@@ -12,16 +12,16 @@ import (
 
 // lateHistories returns a line for each type with a start in the past that an ordered subscriber gains.
 func (s Service) lateHistories(committed, now shape.File) (lines []string) {
-	ordered := map[string]bool{} // by subscription: one handler's setting applies to all
+	unordered := map[string]bool{} // by subscription: one handler's setting applies to all
 	for _, sub := range s.Handles {
 		readers, _ := meshaccess.Private.Shapes(sub)
 		for _, r := range readers {
-			ordered[r.Subscription] = ordered[r.Subscription] || sub.Ordered
+			unordered[r.Subscription] = unordered[r.Subscription] || sub.Unordered
 		}
 	}
 	for _, r := range now.Readers {
 		isFlow := slices.ContainsFunc(now.Flows, func(flow shape.Reader) bool { return flow.Consumer == r.Consumer })
-		if !ordered[r.Subscription] || !r.StartsInThePast() || r.Tap || isFlow || advice.LateHistory.Ignored() {
+		if unordered[r.Subscription] || !r.StartsInThePast() || r.Tap || isFlow || advice.LateHistory.Ignored() {
 			continue
 		}
 		had := slices.DeleteFunc(slices.Clone(committed.Readers), func(old shape.Reader) bool {

@@ -34,7 +34,7 @@ func TestTopicAddedToAnOrderedSubscriberIsWarnedOf(t *testing.T) {
 		"another aggregate type": {true, false, invoiced.Subscriber("view", mesh.FromOldest)},
 	} {
 		first := mesh.Handle(cancelled.Subscriber("view", mesh.FromOldest), handle)
-		first.Ordered = c.ordered
+		first.Unordered = !c.ordered
 		s := writes(cancelled, moved, invoiced)
 		s.Handles = []mesh.Subscription{first}
 		path := commit(t, s)

@@ -9,7 +9,8 @@ type Checkpoint struct {
 	Subscription  string    `json:"subscription"`
 	Kind          string    `json:"kind"`
 	Consumers     []string  `json:"consumers"`
-	Ordered       bool      `json:"ordered,omitempty"`    // the subscription is Ordered
+	Ordered       bool      `json:"ordered,omitempty"` // see [Durable]
+	OrderSet      bool      `json:"orderSet,omitempty"`
 	FairBy        string    `json:"fairBy,omitempty"`     // the subscription's FairBy
 	StreamCreated time.Time `json:"streamCreated"`        // distinguishes the stream from a recreated one
 	Seq           uint64    `json:"seq"`                  // stream sequence up to which every message is acked

@@ -52,6 +52,8 @@ type Durable struct {
 
 	AckWait time.Duration `json:"-"` // how long NATS waits for an ack or a heartbeat before it delivers again
 
+	// OrderSet says that an operator has set Ordered, so that the code does not decide.
+	OrderSet bool `json:"-"`
 	// HeldBefore says that the events that release 0.8 has left exhausted hold their aggregates.
 	HeldBefore bool `json:"-"`
 

@@ -62,7 +62,6 @@ func TestAdvanceMakesEventsDueInTheirOrder(t *testing.T) {
 		got += d.Type
 		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	for _, e := range []struct {
 		name  string
@@ -181,7 +180,6 @@ func TestSettleLeavesHeldEventsUntilTheyAreFree(t *testing.T) {
 		}
 		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	event := mesh.Event{Consumer: "mail", Type: "due"}
 	head, second, third := env.Write(event), env.Write(event), env.Write(event)

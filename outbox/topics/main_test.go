@@ -90,7 +90,6 @@ func (e *env) loyalty(from mesh.From, before ...func(n int)) mesh.Subscription {
 		_, err := tx.Exec(ctx, `insert into seen (n) values ($1)`, d.Data)
 		return err
 	})
-	sub.Ordered = true
 	return sub
 }
 

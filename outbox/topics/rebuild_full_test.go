@@ -141,7 +141,6 @@ func TestRebuildOutlastsARelayThatDiesWhileSkipping(t *testing.T) {
 		_, err := tx.Exec(ctx, `insert into seen (n) values ($1)`, d.Data)
 		return err
 	})
-	sub.Ordered = true
 	e.Handle(sub)
 	e.publish(1, 40)
 	meshtest.Await(t, "the held copies", func() bool { return e.count("mesh.outbox where tracked_status = 'held'") == 30 })

@@ -231,7 +231,7 @@ func TestResetOfHandlersThatPublishNeedsForce(t *testing.T) {
 
 			// The deploy that adds OnReset has handled nothing yet, and its handler no longer publishes.
 			quiet := e.loyalty(mesh.FromOldest)
-			quiet.Ordered = false
+			quiet.Unordered = true
 			e.serve(quiet, e.onReset())
 			e.expectUnsafe("d.PublishedID()")
 			e.expectReset(1, topics.RebuildOptions{Force: true})

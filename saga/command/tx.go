@@ -160,5 +160,6 @@ func Bridge(c Commands) mesh.Subscription {
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute
+	s.Unordered = true
 	return meshaccess.Private.BuiltIn(s)
 }

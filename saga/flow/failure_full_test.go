@@ -239,7 +239,6 @@ func TestUndoPassesItsExhaustedRequestInAnOrderedParticipant(t *testing.T) {
 		}
 		return "R", effect(ctx, tx, d.AggregateID, d.Type)
 	})
-	subs[3].Ordered = true
 	m, _ := w.Handle(append(subs, w.runner(def).Subscription())...)
 	w.start(def, "A", "book")
 	request := query[string](w, `select id::text from mesh.outbox where event_type = 'charge'`)

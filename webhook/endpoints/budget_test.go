@@ -42,7 +42,7 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 					delivered.Add(1)
 					return nil
 				}))
-				s.Ordered = ordered
+				s.Unordered = !ordered
 				m.Handle(meshaccess.Private.Within(s, shared))
 			}
 			env.Run("taps", m.Run)

@@ -40,9 +40,10 @@ type Endpoint struct {
 	NameTypes bool `json:"-"`
 	// Match lists additional headers, with their values, that an event must have.
 	Match map[string]string `json:"match,omitempty"`
-	// Ordered sends the events of an aggregate one at a time, so a failed event blocks the later ones. It cannot be
-	// changed.
-	Ordered bool `json:"ordered,omitempty"`
+	// Ordered sends the events of an aggregate one at a time, so a failed event blocks the later ones. An owner is
+	// ordered unless it says Unordered. Neither can be changed.
+	Ordered   bool `json:"ordered,omitempty"`
+	Unordered bool `json:"unordered,omitempty"`
 	// Batch is how many events one request may hold, up to 100, see [webhook.BatchType].
 	Batch int `json:"batch,omitempty"`
 	// Transform is a CEL expression over event and data. Its value is sent in place of the payload; null sends nothing.
@@ -179,6 +180,10 @@ func (e *Endpoint) complete() error {
 	if e.Owner && (len(e.Consumers) > 1 || len(e.Types) > 0 || len(e.Headers()) > 0 || e.Batch > 1) {
 		wrong("owner", "gets every event of one consumer, one per request: leave out other consumers, filters and batches")
 	}
+	if e.Ordered && e.Unordered {
+		wrong("unordered", "cannot be given with ordered: leave out one of the two")
+	}
+	e.orderOwner()
 	e.AllTenants = e.AllTenants || e.Owner && e.Tenant == ""
 	if e.Tenant != "" && e.AllTenants {
 		wrong("allTenants", "cannot be given with a tenant: leave out one of the two")
@@ -282,3 +287,5 @@ func schemeFor(secrets []webhook.Secret) string {
 	}
 	return webhook.SchemeBoth
 }
+
+func (e *Endpoint) orderOwner() { e.Ordered = e.Ordered || e.Owner && !e.Unordered }

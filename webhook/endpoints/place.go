@@ -18,7 +18,8 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 	m, name := r.documents.Mesh, SubscriptionOf(e.ID)
 	if e.Owner {
 		s := mesh.Handle(mesh.RawRoute(e.Consumers[0], mesh.AnyType), noopHandler)
-		s.Name, s.Ordered = name, e.Ordered
+		s.Name = name
+		s.Unordered = e.Unordered
 		return m.Place(ctx, s)
 	}
 	if err := r.directory.sync(ctx); err != nil {

@@ -51,6 +51,7 @@ func decode(key string, data []byte, revision uint64) (Endpoint, error) {
 	if json.Unmarshal(data, &e) != nil || keyPrefix+e.ID != key { // do not wrap the error: it may quote a secret
 		return e, fmt.Errorf("webhook: key %s in the endpoint bucket does not hold an endpoint: delete the key", key)
 	}
+	e.orderOwner()
 	return e, nil
 }
 
@@ -80,13 +81,14 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 	wasUndecided := false
 	updated, err := r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
 		e.restoreMasked(old)
-		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered} {
+		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered, "unordered": e.Unordered && old.Ordered} {
 			if changed {
 				return &mesh.FieldError{Field: field, Reason: "cannot be changed: make another endpoint"}
 			}
 		}
 		e.Owner = old.Owner
 		e.Ordered = old.Ordered
+		e.Unordered = old.Unordered
 		wasUndecided = old.Undecided()
 		if err := e.keepTenants(old); err != nil {
 			return err

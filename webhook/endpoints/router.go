@@ -33,7 +33,6 @@ func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscript
 	}
 	s.Name = RouterOf(consumer)
 	s.Title = "Copies events to webhook endpoints"
-	s.Ordered = true
 	s.Concurrency = 64
 	s.AckWait = hookstream.RouterAckWait
 	return meshaccess.Private.BuiltIn(s)

@@ -20,7 +20,7 @@ func (r *Runner) configOf(e *Endpoint) (webhook.TapConfig, error) {
 	transform, err := compile(e.Transform)
 	cfg := webhook.TapConfig{
 		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Endpoint: withHostRestrictions(e.Settings, r.cfg.Client), MaxAttempts: e.MaxRetries,
-		Ordered: e.Ordered, Batch: e.Batch, Transform: transform, Client: r.cfg.Client, Mesh: r.m, Metrics: r.cfg.Metrics, Logger: r.log,
+		Ordered: e.Ordered, Unordered: e.Unordered, Batch: e.Batch, Transform: transform, Client: r.cfg.Client, Mesh: r.m, Metrics: r.cfg.Metrics, Logger: r.log,
 		Observe: func(a *webhook.Attempt) { Attempts{r.m}.record(e, AttemptOf(a)) },
 	}
 	if !e.Owner {

@@ -16,7 +16,7 @@ import (
 // their values from old if the body omits them.
 func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoints.Endpoint {
 	e := endpoints.Endpoint{
-		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries, Tenant: b.Tenant, AllTenants: b.AllTenants, NameTypes: b.NameTypes, Ordered: b.Ordered,
+		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries, Tenant: b.Tenant, AllTenants: b.AllTenants, NameTypes: b.NameTypes, Ordered: b.Ordered, Unordered: b.Unordered,
 		Match: *cmp.Or(b.Match, &old.Match), Batch: cmp.Or(b.BatchSize, old.Batch), Transform: *cmp.Or(b.Transform, &old.Transform),
 		Settings: webhook.Endpoint{
 			URL: b.Url, Signing: b.SigningEnabled, Scheme: string(b.SignatureScheme), Method: string(b.Method), ContentType: b.ContentType, Headers: b.Headers,

@@ -48,7 +48,6 @@ func (d *Demo) services() []mesh.Subscription {
 		return nil
 	})
 	accounting.Title = "books money in the order in which it moved"
-	accounting.Ordered = true
 	accounting.MaxAttempts = 100
 
 	parcels := mesh.Handle(mesh.Route[shop.Order]{Consumer: "shipping", Type: "checkout.order-placed"}, func(context.Context, mesh.Delivery[shop.Order]) error { return nil })

@@ -19,7 +19,6 @@ func TestHeldEventsAreReported(t *testing.T) {
 	sub := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the bank is down"))
 	})
-	sub.Ordered = true
 	p.Handle(sub)
 	p.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("ledger")

@@ -108,7 +108,7 @@ func (r *runner) claimAndPlace(ctx context.Context, stream jetstream.Stream) (je
 func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *meshtype.Checkpoint) (jetstream.Consumer, error) {
 	c, err := stream.Consumer(ctx, want.Durable)
 	if err == nil {
-		if err := r.verifyDurable(want, c.CachedInfo().Config); err != nil {
+		if c, err = r.verifyDurable(ctx, want, c); err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -137,6 +137,9 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 			return nil, err
 		}
 	}
+	if checkpoint != nil && checkpoint.OrderSet {
+		registry.SetOrder(&want, registry.Order{Ordered: checkpoint.Ordered, Set: true})
+	}
 	registry.CopyPause(checkpoint, &want, r.bus.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
@@ -145,7 +148,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	if err != nil {
 		return nil, fmt.Errorf("mesh: create durable %s: %w", want.Durable, err)
 	}
-	if err := r.verifyDurable(want, c.CachedInfo().Config); err != nil {
+	if c, err = r.verifyDurable(ctx, want, c); err != nil {
 		return nil, err
 	}
 	d, _ := registry.DurableOf(c.CachedInfo())
@@ -157,25 +160,48 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 }
 
 func (r *runner) durable() jetstream.ConsumerConfig {
-	cfg := registry.DurableConfig(r.bus.Names, r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
+	cfg := registry.DurableConfig(r.bus.Names, r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.order())
 	registry.SetFairBy(&cfg, r.sub.FairBy)
 	return cfg
 }
 
-// verifyDurable returns an error if the durable does not fit the subscription. If the durable's AckWait or Ordered
-// has changed, it also marks the runner as outdated, so that a new runner takes over with those settings.
-func (r *runner) verifyDurable(want, got jetstream.ConsumerConfig) error {
-	if !r.matchesDurable(got) {
-		return r.outdate()
+// verifyDurable returns the durable with the order that now applies, or an error if it does not fit the subscription. If
+// its settings differ from the runner's, it also marks the runner as outdated, so that a new one takes over with those.
+func (r *runner) verifyDurable(ctx context.Context, want jetstream.ConsumerConfig, c jetstream.Consumer) (jetstream.Consumer, error) {
+	got := c.CachedInfo().Config
+	want.AckWait = ackWaitOf(got, r.sub)
+	if err := registry.CompareDurable(want, got); err != nil {
+		if r.sub.Sources != nil {
+			err = fmt.Errorf("%w; a renamed tap keeps its first name in mesh.Tap, and has the new one in Subscription.Name", err)
+		}
+		return nil, err
 	}
-	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
-		return fmt.Errorf("mesh: durable %s was made for an unordered subscriber: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
+	c, err := r.declareOrder(ctx, c)
+	if err == nil && !r.matchesDurable(c.CachedInfo().Config) {
+		err = r.outdate()
 	}
-	err := registry.CompareDurable(want, got)
-	if err != nil && r.sub.Sources != nil {
-		return fmt.Errorf("%w; a renamed tap keeps its first name in mesh.Tap, and has the new one in Subscription.Name", err)
+	return c, err
+}
+
+// declareOrder gives the durable the code's order, once in each process. An operator's order stays until the code agrees.
+func (r *runner) declareOrder(ctx context.Context, c jetstream.Consumer) (_ jetstream.Consumer, err error) {
+	cfg := c.CachedInfo().Config
+	have, coded := registry.OrderOf(cfg), registry.Order{Ordered: !r.sub.Unordered}
+	_, again := r.pool.declaredOrders.Load(r.sub.Name)
+	if have != coded && (have.Ordered == coded.Ordered || !have.Set && !again) {
+		if c, err = r.registry.ChangeOrder(ctx, cfg, coded); err != nil {
+			return nil, err
+		}
+		if have.Ordered != coded.Ordered {
+			r.log.Info().Bool("ordered", coded.Ordered).Msg("changed the subscriber's order, as its code says")
+		}
 	}
-	return err
+	r.pool.declaredOrders.Store(r.sub.Name, true)
+	return c, nil
+}
+
+func (s *Subscription) order() registry.Order {
+	return registry.Order{Ordered: s.Ordered, Set: s.orderSet}
 }
 
 // Place claims the subscriptions' names and consumers and creates their durables. It runs no handler. See

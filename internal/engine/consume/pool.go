@@ -47,7 +47,8 @@ type Pool struct {
 	missing   missingHandlers
 	notices   map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
-	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
+	boundDurables  sync.Map // by subscription name: the creation time of the durable that it has bound last
+	declaredOrders sync.Map // the names of the subscriptions whose code has had its say on the order
 
 	keepers  *markkeeper.Keepers         // nil until Run
 	bindings map[string]*databaseBinding // by subscription name

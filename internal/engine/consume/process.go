@@ -35,7 +35,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			slices.Sort(types)
 		}
 		p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{
-			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.calls(), Ordered: s.Ordered, Routes: routes,
+			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.calls(), Routes: routes,
 			Readers: s.readersHash(), ReadModels: slices.Sorted(maps.Keys(s.ReadModels)),
 			LimitConcurrency: s.Limit.Concurrency, LimitRate: s.Limit.Rate, LimitPer: s.Limit.Per,
 			Timeout: s.Timeout, RetryFor: s.RetryFor, SharedConnections: s.sharedConnections,

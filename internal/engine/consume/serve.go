@@ -72,9 +72,9 @@ func (r *runner) outdate() error {
 	return errRunnerOutdated
 }
 
-// matchesDurable reports whether the runner's AckWait and Ordered match the durable's.
+// matchesDurable reports whether the runner's AckWait and order match the durable's.
 func (r *runner) matchesDurable(cfg jetstream.ConsumerConfig) bool {
-	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
+	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && r.sub.Ordered == registry.OrderOf(cfg).Ordered
 }
 
 // ackWaitOf returns the durable's AckWait. If that value is out of range, it returns the subscription's AckWait
@@ -159,8 +159,14 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, idl
 			if lost := slices.DeleteFunc(declared.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
 				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
 			}
-			if sub.AckWait != declared.AckWait || sub.Ordered != declared.Ordered {
-				coded := meshtype.Settings{AckWait: declared.AckWait, Ordered: &declared.Ordered}
+			var coded meshtype.Settings
+			if sub.AckWait != declared.AckWait && declared.SetsAckWait {
+				coded.AckWait = declared.AckWait
+			}
+			if sub.Ordered != declared.Ordered && sub.orderSet {
+				coded.Ordered = &declared.Ordered
+			}
+			if coded != (meshtype.Settings{}) {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
 					Str("command", registry.SetCommand(coded, declared.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
@@ -189,7 +195,9 @@ func (pool *Pool) serverSettings(ctx context.Context, declared *Subscription) (_
 	case err == nil:
 		cfg := info.Config
 		sub.AckWait = ackWaitOf(cfg, declared)
-		sub.Ordered = declared.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
+		order := registry.OrderOf(cfg)
+		sub.Ordered = order.Ordered
+		sub.orderSet = order.Set
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, err
 	}

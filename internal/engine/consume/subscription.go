@@ -26,10 +26,14 @@ type Subscription struct {
 	AckWait      time.Duration
 	Backoff      event.Backoff
 	Start        meshtype.Start
-	Ordered      bool
+	Unordered    bool // what the code says
 	AwaitHandler time.Duration
 
+	Ordered  bool // what applies
+	orderSet bool // by an operator
+
 	SetsConcurrency bool // Concurrency is not a default
+	SetsAckWait     bool
 	AnyDatabase     bool
 	FairBy          string
 	Batches         *Batches // nil unless a handler takes batches

@@ -12,6 +12,7 @@ const (
 	// RetryFor is longer than a night, and shorter than the day for which a flow waits for an undo.
 	RetryFor     = 23 * time.Hour
 	Timeout      = 30 * time.Second
+	AckWait      = 10 * time.Second // the aggregates of a killed process wait this long
 	AwaitHandler = 10 * time.Minute
 	ClaimTimeout = time.Minute // of commands
 )

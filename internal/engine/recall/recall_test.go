@@ -286,7 +286,7 @@ func (e *env) process() *process {
 	})
 	sub.AckWait = time.Hour
 	sub.Timeout = 10 * time.Minute
-	sub.Ordered = e.ordered
+	sub.Unordered = !e.ordered
 	sub.Concurrency = 256
 	handling := *e.Env
 	handling.NC = nc

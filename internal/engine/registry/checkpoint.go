@@ -19,6 +19,7 @@ func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.S
 	f.Kind = d.Kind
 	f.Consumers = d.Consumers
 	f.Ordered = d.Ordered
+	f.OrderSet = d.OrderSet
 	f.FairBy = d.FairBy
 	f.StreamCreated = stream.Created
 	f.Seq = d.AckFloor

@@ -17,7 +17,7 @@ import (
 )
 
 // DurableConfig returns the configuration of a subscription's durable. See [StartAtCheckpoint] for its start position.
-func DurableConfig(n meshtype.Names, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
+func DurableConfig(n meshtype.Names, subscription string, consumers []string, ackWait time.Duration, order Order) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
 		filters = append(filters, n.ConsumerFilter(c))
@@ -35,9 +35,7 @@ func DurableConfig(n meshtype.Names, subscription string, consumers []string, ac
 		MaxAckPending: natsconn.MaxAckPending,
 		Metadata:      map[string]string{metaKind: meshtype.KindOwner, metaConsumers: strings.Join(consumers, ",")},
 	}
-	if ordered {
-		cfg.Metadata[MetaOrdered] = "true"
-	}
+	SetOrder(&cfg, order)
 	return cfg
 }
 
@@ -81,7 +79,7 @@ func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ack
 	if err != nil {
 		return err
 	}
-	cfg := DurableConfig(reg.bus.Names, f.Subscription, f.Consumers, ackWait, f.Ordered)
+	cfg := DurableConfig(reg.bus.Names, f.Subscription, f.Consumers, ackWait, Order{f.Ordered, f.OrderSet})
 	SetFairBy(&cfg, f.FairBy)
 	if err := StartAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
 		return err

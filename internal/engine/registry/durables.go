@@ -52,10 +52,10 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		return meshtype.Durable{}, false
 	}
 	d := meshtype.Durable{
-		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[MetaOrdered] == "true", Filters: FiltersOf(cfg),
+		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: OrderOf(cfg).Ordered, Filters: FiltersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
-		HeldBefore: cfg.Metadata[metaHeldBefore] == "true", FairBy: FairBy(cfg),
+		OrderSet: OrderOf(cfg).Set, HeldBefore: cfg.Metadata[metaHeldBefore] == "true", FairBy: FairBy(cfg),
 	}
 	d.AckWait = info.Config.AckWait
 	d.AtAckLimit = info.Config.MaxAckPending > 0 && info.NumAckPending >= info.Config.MaxAckPending
@@ -170,9 +170,3 @@ func (reg *Registry) DurableInfo(ctx context.Context, name string) (*jetstream.C
 	}
 	return c.CachedInfo(), nil
 }
-
-// MetaOrdered marks the durable of an ordered subscription.
-const MetaOrdered = "mesh.ordered"
-
-// metaHeldBefore is on the durables of release 0.8 whose exhausted events held their aggregates.
-const metaHeldBefore = "mesh.hold"

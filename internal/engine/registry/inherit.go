@@ -24,8 +24,8 @@ func (reg *Registry) Inherit(ctx context.Context, heir, consumer string, ordered
 		return err
 	}
 	if former.Ordered && !ordered {
-		return check.Errorf("ordered", "must be set, because the former owner %s is ordered, and its held events would run; "+
-			"`jetmesh subs set` can end the order afterwards", former.Subscription)
+		return check.Errorf("unordered", "must be left out, because the former owner %s is ordered, and its held events would run; "+
+			"`jetmesh subs set --unordered` can end the order afterwards", former.Subscription)
 	}
 	// The checkpoint comes first, or the records would look like the leftovers of a forgotten subscription.
 	checkpoint := &meshtype.Checkpoint{

@@ -292,7 +292,7 @@ func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState
 	}
 	info := stream.CachedInfo()
 	f := meshtype.Checkpoint{
-		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[MetaOrdered] == "true", FairBy: FairBy(like),
+		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: OrderOf(like).Ordered, OrderSet: OrderOf(like).Set, FairBy: FairBy(like),
 		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(meshtype.MaxPause).UTC(),
 	}
 	if s.Floor != nil {

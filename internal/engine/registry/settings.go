@@ -3,13 +3,10 @@ package registry
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -19,8 +16,10 @@ func SetCommand(s meshtype.Settings, subscription string) string {
 	if s.AckWait != 0 {
 		command += " --ack-wait " + s.AckWait.String()
 	}
-	if s.Ordered != nil {
-		command += fmt.Sprintf(" --ordered=%t", *s.Ordered)
+	if s.Ordered != nil && *s.Ordered {
+		command += " --ordered"
+	} else if s.Ordered != nil {
+		command += " --unordered"
 	}
 	return command
 }
@@ -44,12 +43,6 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 		if s.Durable == nil {
 			return refuseChange("subscriber %s has no durable: the next process makes one with the settings of its code", name)
 		}
-		if to.Ordered != nil && !*to.Ordered {
-			if err := reg.checkOrderNotRequired(ctx, name); err != nil {
-				return err
-			}
-		}
-		ordered := *cmp.Or(to.Ordered, &s.Durable.Ordered)
 		if err := reg.halt(ctx, j, s); err != nil {
 			return err
 		}
@@ -59,30 +52,11 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 		}
 		cfg := info.Config
 		cfg.AckWait = cmp.Or(to.AckWait, cfg.AckWait)
-		delete(cfg.Metadata, MetaOrdered)
-		if ordered {
-			cfg.Metadata[MetaOrdered] = "true"
-		} else {
-			delete(cfg.Metadata, metaHeldBefore)
+		order := OrderOf(cfg)
+		if to.Ordered != nil {
+			order = Order{Ordered: *to.Ordered, Set: true}
 		}
-		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {
-			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
-		}
-		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *meshtype.Checkpoint, found bool) bool {
-			f.Ordered = ordered
-			return found
-		})
+		_, err = reg.ChangeOrder(ctx, cfg, order)
 		return err
 	})
-}
-
-func (reg *Registry) checkOrderNotRequired(ctx context.Context, subscription string) error {
-	processes, err := reg.Processes(ctx)
-	for _, p := range processes {
-		if s := p.Subscription(subscription); s != nil && s.Ordered {
-			return refuseChange("the code of process %s sets Ordered for subscriber %s: deploy it without Ordered first (a killed process counts for %s)",
-				p.Instance, subscription, roster.StaleAfter)
-		}
-	}
-	return err
 }

@@ -115,7 +115,7 @@ func (t *transition) noteIfOvertaken(s *Step) {
 	for i := range t.Steps {
 		if other := &t.Steps[i]; other != s && t.awaits(other, t.answer()) && other.EventAt.Sub(t.m.CommittedBy) > overtakenBy {
 			t.addLooseEnd(LooseEnd{Step: s.Name, Key: "overtaken " + s.Name, IfUndone: true,
-				Mismatch: fmt.Sprintf("the events of steps %s and %s arrived in the wrong order: check the result, and make the subscription Ordered", other.Name, s.Name)})
+				Mismatch: fmt.Sprintf("the events of steps %s and %s arrived in the wrong order: check the result", other.Name, s.Name)})
 			return
 		}
 	}

@@ -86,7 +86,7 @@ func sizeConsumer(i int) string { return fmt.Sprintf("%s-%d", consumer, i) }
 func (h *SizeHost) handle(ctx context.Context, m *mesh.Mesh, process int) error {
 	for i := process; i < h.subscriptions; i += h.processes {
 		s := mesh.Handle(mesh.RawRoute(sizeConsumer(i), mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-		s.Ordered = i < h.ordered
+		s.Unordered = i >= h.ordered
 		m.Handle(s)
 	}
 	return m.Run(ctx)

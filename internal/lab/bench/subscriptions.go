@@ -100,7 +100,6 @@ func (b *bench) createEffects(ctx context.Context) error {
 func (b *bench) ordered(ctx context.Context, p *phase) (err error) {
 	var t tally
 	sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), t.handle)
-	sub.Ordered = true
 	b.result.Ordered, err = p.handleBacklog(ctx, sub, &t, func(i int) mesh.Event {
 		e := b.event(p.name, i)
 		e.AggregateID = "ORDER-0"

@@ -224,7 +224,7 @@ func (s *shop) startService(ctx context.Context) error {
 	}
 	for _, subscriber := range shopSubscribers {
 		sub := outbox.Handle(outbox.New(pool), orderPlaced.Subscriber(subscriber, mesh.FromOldest), book)
-		sub.Ordered = subscriber == orderedBooks
+		sub.Unordered = subscriber != orderedBooks
 		sub.AckWait = 5 * time.Second
 		sub.Backoff = mesh.Backoff{Base: 200 * time.Millisecond, Cap: 2 * time.Second}
 		m.Handle(sub)

@@ -56,7 +56,7 @@ func (db *database) runStock(ctx context.Context, i *instance) error {
 		s := outbox.Handle(outbox.New(i.pools[db]), counted, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[string]) error {
 			return addEffect(ctx, tx, "stock in "+db.name, d.Data, false, 1, time.Now())
 		})
-		s.Ordered = i.settings["counts"] == "ordered"
+		s.Unordered = i.settings["counts"] != "ordered"
 		s.Backoff = mesh.Backoff{Cap: maxBackoff}
 		m.Handle(s)
 		return m.Run(ctx)

@@ -113,7 +113,7 @@ func handleBilling(_ *world, i *instance) []mesh.Subscription {
 	s.Concurrency = unlessDefaults(i.settings, ownConcurrency)
 	s.AckWait = i.settings.duration("ack-wait")
 	s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
-	s.Ordered = i.settings["billing"] != "unordered"
+	s.Unordered = i.settings["billing"] == "unordered"
 	s.BatchSize = number(i.settings["batch"])
 	return []mesh.Subscription{s}
 }

@@ -114,7 +114,7 @@ func crateSubscriptions(w *world, i *instance) []mesh.Subscription {
 	s.Concurrency = unlessDefaults(i.settings, 1)
 	s.AckWait = i.settings.duration("ack-wait")
 	s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
-	s.Ordered = w.settings["crates"] != "unordered"
+	s.Unordered = w.settings["crates"] == "unordered"
 	return []mesh.Subscription{s}
 }
 

@@ -43,7 +43,7 @@ func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Sub
 		}
 		s.AckWait = i.settings.duration("ack-wait")
 		s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
-		s.Ordered = i.settings["ordered"] != "no"
+		s.Unordered = i.settings["ordered"] == "no"
 		s.BatchSize = number(i.settings["batch"])
 		s.Limit = limitOf(i.settings)
 		subs = append(subs, s)

@@ -36,7 +36,6 @@ func reorder(w *world, l line) bool {
 	for _, r := range w.readers {
 		defer r.holdUp().end()
 	}
-	w.deploy("ordered", "no")
 	handlers := filter(w.readers, w.followsOrdering)
 	for _, r := range handlers {
 		r.orderedSince = time.Time{}

@@ -41,9 +41,7 @@ var taps = feature{
 	subscriptions: func(_ *world, i *instance) (subs []mesh.Subscription) {
 		if i.settings["tap"] == "yes" {
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
-				if i.settings["tap-ordered"] == "yes" {
-					s.Ordered = true
-				}
+				s.Unordered = s.Unordered && i.settings["tap-ordered"] != "yes"
 				subs = append(subs, mesh.Tap("audit", s))
 			}
 		}

@@ -47,8 +47,7 @@ type SubscriptionInfo struct {
 	Types       []string            `json:"types"` // event types with a handler; "*" means all
 	MaxRetries  int                 `json:"maxRetries"`
 	Concurrency int                 `json:"concurrency"`
-	Ordered     bool                `json:"ordered,omitempty"` // the program declares the subscription as ordered
-	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
+	Routes      map[string][]string `json:"routes,omitempty"` // event types by consumer name
 
 	// These are the fields of the subscription's Limit.
 	LimitConcurrency int           `json:"limitConcurrency,omitempty"`

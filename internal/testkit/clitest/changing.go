@@ -198,7 +198,7 @@ func (c *ChangingMesh) Subscriptions(process string, code ServiceCode) (subs []m
 				s = outbox.Handle(outbox.New(code.Inbox.DB).WithSchema(code.Inbox.Schema), route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Numbered]) error { return handle(ctx, d) })
 			}
 			s.Name = code.Name
-			s.Ordered = code.Ordered
+			s.Unordered = !code.Ordered
 			s.AckWait = code.AckWait
 			s.Payloads = code.Payloads
 			s.MaxAttempts = 1000

@@ -239,6 +239,12 @@ func Await(tb testing.TB, what string, holds func() bool) {
 	}
 }
 
+// Unordered returns s for independent events, such as several that [Event] has made.
+func Unordered(s mesh.Subscription) mesh.Subscription {
+	s.Unordered = true
+	return s
+}
+
 // Event returns a valid event for a consumer, without an idempotency key.
 func Event(consumer string) mesh.Event {
 	return mesh.Event{Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{"total":12}`)}

@@ -217,7 +217,7 @@ func TestOrderIsSwitchedOnAndOffWithoutADeploy(t *testing.T) {
 	e := newEnv(t)
 	e.setFails(func(_ string, n int) error { return map[int]error{1: errDown}[n] })
 	plain := e.subscription()
-	plain.Ordered = false
+	plain.Unordered = true
 	e.Handle(plain)
 	e.relay()
 	e.write("before", 1)
@@ -349,7 +349,6 @@ func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {
 				tapped[d.AggregateID] = append(tapped[d.AggregateID], d.Data)
 				return nil
 			}))
-			tap.Ordered = true
 			e.must(e.mesh.Place(t.Context(), e.subscription(), tap))
 			e.Handle(tap)
 			stopRelay, stopHandler := e.relay(), e.handle()

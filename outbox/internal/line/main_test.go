@@ -83,7 +83,6 @@ func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
 }
 
 func inOrder(s mesh.Subscription) mesh.Subscription {
-	s.Ordered = true
 	s.MaxAttempts = 2
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 5 * time.Millisecond}
 	return s

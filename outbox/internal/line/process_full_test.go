@@ -103,7 +103,6 @@ func (p orderProcess) main() error {
 		say("ok")
 		return nil
 	})
-	sub.Ordered = true
 	sub.AckWait = 2 * time.Second
 	sub.Concurrency = 8
 	sub.MaxAttempts = 100

@@ -201,7 +201,6 @@ func TestQuietTenantPassesAFloodWhichKeepsItsRate(t *testing.T) {
 func TestFloodOfOneAggregateKeepsItsOrderAndLeavesRoom(t *testing.T) {
 	inShop(t, func(s *shop) {
 		sub := s.billing()
-		sub.Ordered = true
 		s.start(sub)
 		_, stop := s.Relay(outbox.RelayConfig{MaxLag: 200})
 		s.write("busy", "one", 400)

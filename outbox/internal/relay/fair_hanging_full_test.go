@@ -111,7 +111,7 @@ func TestHangingTenantsLeaveTheOthersTheirShare(t *testing.T) {
 						return g.call(ctx, d)
 					})
 				}
-				sub.Ordered = c.ordered
+				sub.Unordered = !c.ordered
 				m := g.serve(sub)
 				for n := range c.hanging {
 					s.write(fmt.Sprint("hanging", n), "", 250/c.hanging)
@@ -258,7 +258,6 @@ func TestOrderedBacklogOfASlowTenantIsCalledBehind(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			return nil
 		})
-		sub.Ordered = true
 		sub.Concurrency = 2
 		s.start(sub)
 		s.Relay(outbox.RelayConfig{})

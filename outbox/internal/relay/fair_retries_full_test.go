@@ -55,7 +55,7 @@ func (s *shop) compareRetriesWithSuccesses(ordered bool) {
 			return nil
 		})
 		sub.FairBy = "tenant"
-		sub.Ordered = ordered
+		sub.Unordered = !ordered
 		s.start(sub)
 	}
 	s.Relay(outbox.RelayConfig{})
@@ -110,7 +110,6 @@ func TestTenantsInALongOutageLeaveRoomForTheOthers(t *testing.T) {
 			return nil
 		})
 		sub.FairBy = "tenant"
-		sub.Ordered = true
 		sub.RetryFor = time.Hour
 		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: 5 * time.Second}
 		s.start(sub)
@@ -142,7 +141,6 @@ func TestHealthyTenantGoesOnAfterASharedOutageHasFilledTheLag(t *testing.T) {
 			return nil
 		})
 		sub.FairBy = "tenant"
-		sub.Ordered = true
 		sub.RetryFor = time.Hour
 		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: 3 * time.Second}
 		s.start(sub)
@@ -176,7 +174,6 @@ func TestHangingRetriesLeaveHalfOfALimitToOtherTenants(t *testing.T) {
 			return nil
 		})
 		sub.FairBy = "tenant"
-		sub.Ordered = true
 		sub.Limit = mesh.Limit{Concurrency: 4}
 		sub.Timeout = 5 * time.Second
 		sub.RetryFor = time.Hour

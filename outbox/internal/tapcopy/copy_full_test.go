@@ -108,7 +108,7 @@ func TestAddedTypeGetsItsPastUnlessTheTapIsOrdered(t *testing.T) {
 			e, first, added := newEnv(t), new(log), new(log)
 			e.start(owner(), mesh.Handle(paid.For("orders"), succeed))
 			tap := first.tap("stats")
-			tap.Ordered = ordered
+			tap.Unordered = !ordered
 			stop := e.start(tap)
 			e.relay()
 			e.Write(paid.For("orders").New("O-1", 1))
@@ -135,7 +135,6 @@ func TestExhaustedCopyHoldsItsAggregateUntilItsReplay(t *testing.T) {
 		}
 		return stats.handle(ctx, d)
 	}))
-	tap.Ordered = true
 	e.start(owner(), tap)
 	e.relay()
 	e.write(1, 3)

@@ -101,7 +101,6 @@ func (l *log) handle(_ context.Context, d mesh.Delivery[int]) error {
 // tap returns an ordered tap of orders.
 func (l *log) tap(name string) mesh.Subscription {
 	s := mesh.Tap(name, mesh.Handle(placed.For("orders"), l.handle))
-	s.Ordered = true
 	return s
 }
 

@@ -108,7 +108,6 @@ func TestFollowersOfARetryingCopyLeaveRoomForOthers(t *testing.T) {
 		}
 		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
 	})
-	sub.Ordered = true
 	e.Handle(sub)
 	e.relay()
 	e.AwaitCount(outbox.StatusDispatched, 1)

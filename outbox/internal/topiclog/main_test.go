@@ -158,7 +158,6 @@ func (j *journal) on(consumer string, types ...string) (subs []mesh.Subscription
 			j.got = append(j.got, d.Data)
 			return nil
 		})
-		sub.Ordered = true
 		subs = append(subs, sub)
 	}
 	return subs

@@ -131,7 +131,6 @@ func TestOrderedSubscriberEndsOnTheLastCommit(t *testing.T) {
 					note(handled, d.AggregateID, d.Data)
 					return nil
 				})
-				sub.Ordered = true
 				m, _ := env.Handle(sub)
 				fixture.RequireNoError(t, m.WaitStarted(t.Context()))
 				env.Relay(outbox.RelayConfig{})

@@ -136,7 +136,6 @@ func (w *serialWriter) check(t *testing.T, m *mesh.Mesh) {
 
 func inOrder(s *fixture.Sink) mesh.Subscription {
 	sub := s.On("orders")
-	sub.Ordered = true
 	sub.AckWait = 2 * time.Second
 	return sub
 }
@@ -311,7 +310,6 @@ func blockedByBad(s *fixture.Sink) mesh.Subscription {
 		}
 		return s.Handle(ctx, d)
 	})
-	sub.Ordered = true
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	return sub
 }

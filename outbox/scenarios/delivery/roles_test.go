@@ -60,7 +60,6 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	once := fixture.QuickRetries(outbox.Handle(outbox.New(admin.Pool), mesh.RawRoute("bills", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	ordered := mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	// What a term that ended has lost comes again.
-	ordered.Ordered = true
 	ordered.AckWait = 2 * time.Second
 	late := mesh.Handle(mesh.RawRoute("late", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	archive := mesh.Tap("archive", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))

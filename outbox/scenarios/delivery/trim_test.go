@@ -131,7 +131,7 @@ func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
 			env.Relay(outbox.RelayConfig{})
 			arrive := c.wait(t, env)
 			sub := new(fixture.Sink).On(c.flow)
-			sub.Ordered = c.flow == "ordered"
+			sub.Unordered = c.flow != "ordered"
 			env.Handle(sub)
 			more := make([]mesh.Event, 20)
 			for range 10 {
@@ -175,7 +175,7 @@ func waitForOrdered(t *testing.T, env *meshtest.Env) (arrive func()) { return wa
 func waitFor(t *testing.T, env *meshtest.Env, ordered bool) (arrive func()) {
 	var s fixture.Sink
 	sub := s.On("mail")
-	sub.Ordered = ordered
+	sub.Unordered = !ordered
 	_, stop := env.Handle(sub)
 	env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
 	stop()
@@ -226,7 +226,7 @@ func TestTapThatIsDownWhileTheStreamIsTrimmedMissesNothing(t *testing.T) {
 				got = append(got, d.ID)
 				return nil
 			}))
-			tap.Ordered = ordered
+			tap.Unordered = !ordered
 			m, _ := env.Handle(fixture.PlainHandler("orders"))
 			requireNoError(t, m.Place(t.Context(), tap))
 			env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
@@ -266,7 +266,7 @@ func TestAbandonedSubscriptionLeavesRoomForOthers(t *testing.T) {
 			_, stopRelay := env.Relay(outbox.RelayConfig{})
 			var s, lazy fixture.Sink
 			late := lazy.On("lazy")
-			late.Ordered = c.ordered
+			late.Unordered = !c.ordered
 			_, stop := env.Handle(late)
 			env.AwaitStatus(env.Write(meshtest.Event("lazy"))[0].Row.ID, outbox.StatusDispatched)
 			stop()

@@ -154,7 +154,6 @@ func TestBatchesKeepOrderAndLimits(t *testing.T) {
 				}
 				return handle(all...)
 			}))
-			sub.Ordered = true
 			sub.BatchSize = 3
 			sub.Concurrency = c.calls
 			sub.Limit = c.limit
@@ -178,7 +177,6 @@ func TestOrderedEventWithAFollowerDoesNotAwaitAFullBatch(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	sub := fixture.InFullBatches(100, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Batch[int]) error { return nil }))
-	sub.Ordered = true
 	events := fixture.CountedEvents(30)
 	for i := range events {
 		events[i].AggregateID = "O-1"

@@ -77,7 +77,6 @@ func withTwoProcesses(t *testing.T, test func(*testing.T, *processPair)) {
 		start := func() *postgresLink {
 			link := newPostgresLink(t, p.Pool)
 			sub := outbox.Handle(outbox.New(link.pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
-			sub.Ordered = true
 			p.Handle(sub)
 			p.AwaitStatus(p.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 			return link

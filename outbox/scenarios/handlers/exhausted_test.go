@@ -337,7 +337,6 @@ func TestOnExhaustedRunsBeforeTheNextEventOfItsAggregate(t *testing.T) {
 				}
 				return nil
 			})
-			sub.Ordered = true
 			env.Handle(mesh.OnExhausted(sub, func(context.Context, rawDelivery, error) error {
 				if !called("function") {
 					return errors.New("not yet")

@@ -57,7 +57,7 @@ func TestLimitHoldsOverAllProcesses(t *testing.T) {
 			<-full.Done()
 			time.Sleep(20 * time.Millisecond) // the call to the partner
 		})
-		s.Ordered = ordered
+		s.Unordered = !ordered
 		for i := range 3 {
 			e.Mesh.Instance = fmt.Sprint("process-", i)
 			e.Handle(s)

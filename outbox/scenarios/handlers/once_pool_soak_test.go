@@ -51,7 +51,6 @@ func TestSoakOrderedEventGivesUpAConnectionThatNeverAnswers(t *testing.T) {
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
 	sub := outbox.Handle(outbox.New(&silentOnce{Pool: env.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
-	sub.Ordered = true
 	env.Handle(sub)
 	first := env.Write(fixture.Events("orders", 3)...)[0].Row.ID
 	requireFirstAttempts(t, env, 3)

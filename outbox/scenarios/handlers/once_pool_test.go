@@ -246,7 +246,7 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 			sub.Timeout = 3 * time.Second
 			sub.AckWait = 4 * time.Second
 			sub.Concurrency = 3 // each event waits for the connection, and none for a slot
-			sub.Ordered = kind == "ordered"
+			sub.Unordered = kind != "ordered"
 			log, _, _ := handleLogged(env, sub)
 			env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched) // binding needs the connection too
 			release := occupy()
@@ -270,7 +270,7 @@ func TestShutdownHandsBackEventsThatWaitForAConnection(t *testing.T) {
 			on := func(db onceDB) mesh.Subscription {
 				sub := outbox.Handle(outbox.New(db), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
 				sub.AckWait = time.Hour
-				sub.Ordered = ordered
+				sub.Unordered = !ordered
 				return sub
 			}
 			log, _, stop := handleLogged(env, on(pool))
@@ -332,7 +332,7 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 					}
 					return fixture.Effect(ctx, tx, d)
 				})
-				sub.Ordered = ordered
+				sub.Unordered = !ordered
 				m, _ := env.Handle(sub)
 				ids := env.Write(fixture.Events("orders", 3)...)
 				meshtest.Await(t, "the delivery", func() bool {

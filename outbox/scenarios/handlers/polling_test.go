@@ -29,7 +29,7 @@ func poll(t *testing.T, ordered bool, down *atomic.Bool) (*meshtest.Env, *mesh.M
 	})
 	sub.MaxAttempts = 3
 	sub.RetryFor = 2 * time.Minute
-	sub.Ordered = ordered
+	sub.Unordered = !ordered
 	m, _ := env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	env.Write(meshtest.Event("export"))

@@ -29,7 +29,6 @@ func exhaustedPayout(t *testing.T) (*meshtest.Env, outbox.Operator, outbox.Row) 
 		}
 		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	row := env.Write(mesh.Event{Consumer: "payouts", Type: "send", AggregateType: "payout", AggregateID: "1", IdempotencyKey: "p-1", TraceID: "trace-1",
 		Headers: map[string]string{"tenant": "a"}, Payload: []byte(`"bad"`)})[0].Row

@@ -54,7 +54,6 @@ func (p *partner) subscriptions(env *meshtest.Env) []mesh.Subscription {
 		return mesh.Handle(route(consumer), func(_ context.Context, d mesh.Delivery[int]) error { return p.call(d) })
 	}
 	ordered, fair := plain("ordered"), plain("fair")
-	ordered.Ordered = true
 	fair.FairBy = "tenant"
 	return []mesh.Subscription{
 		plain("plain"), ordered, fair,
@@ -131,7 +130,7 @@ func outlastOutage(t *testing.T, outage time.Duration, backoff mesh.Backoff, wit
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, sub := range subs {
-		if got := p.taken[sub.Name]; len(got) != events || sub.Ordered && !slices.IsSorted(got) {
+		if got := p.taken[sub.Name]; len(got) != events || !sub.Unordered && !slices.IsSorted(got) {
 			t.Errorf("%s has handled %v", sub.Name, got)
 		}
 	}

@@ -131,7 +131,7 @@ func TestFurtherDatabaseTakesNoEventUntilAMove(t *testing.T) {
 				s.shop.Relay(outbox.RelayConfig{})
 				on := func(env *meshtest.Env) mesh.Subscription {
 					sub := billingOn(env)
-					sub.Ordered = ordered
+					sub.Unordered = !ordered
 					return sub
 				}
 				other := s.further()

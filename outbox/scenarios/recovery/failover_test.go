@@ -61,7 +61,6 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				})
 			}
 			ordered := once("ledger", 0)
-			ordered.Ordered = true
 			m, _ := p.Handle(ordered, once("orders", 0), once("bills", 1), plain("mail", nil), plain("stock", mesh.Permanent(errors.New("sold out"))), plain("skipped", nil))
 			_, stop := p.Relay(outbox.RelayConfig{})
 			before := p.Write(meshtest.Event("before"))[0].Row.ID

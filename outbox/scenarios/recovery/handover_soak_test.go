@@ -51,7 +51,6 @@ func TestSoakHandoverOfManyEvents(t *testing.T) {
 		handled.Add(1)
 		return nil
 	})
-	owner.Ordered = true
 	l.Admin, _ = l.Handle(owner)
 	l.awaitDurable("own_orders")
 

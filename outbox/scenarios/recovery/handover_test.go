@@ -90,7 +90,7 @@ func (l *lateOwner) owner(ordered bool) mesh.Subscription {
 		l.handled = append(l.handled, d.ID)
 		return nil
 	})
-	s.Ordered = ordered
+	s.Unordered = !ordered
 	return s
 }
 

@@ -272,7 +272,6 @@ func TestFailureFromAnEarlierStreamLeavesAPendingRowInOrder(t *testing.T) {
 		handled <- d.ID
 		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
 	if got, want := <-handled, written[0].Row.ID; got != want {

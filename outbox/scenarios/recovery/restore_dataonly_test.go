@@ -86,7 +86,6 @@ func (d *dumped) subscribe() (stop func()) {
 		_, err := tx.Exec(ctx, `insert into visit (n, position) values ($1, $2)`, v.Payload, v.Position)
 		return err
 	})
-	sub.Ordered = true
 	_, stop = d.Handle(sub)
 	return stop
 }

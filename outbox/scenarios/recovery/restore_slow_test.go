@@ -39,7 +39,7 @@ func TestHandlersWaitWhileADumpIsBeingRestored(t *testing.T) {
 				if got := s.awaitEnd(); got.State != repair.Repaired {
 					s.t.Errorf("got %+v, want a complete repair", got)
 				}
-				s.expectEntries(sub.Ordered)
+				s.expectEntries(!sub.Unordered)
 			})
 		})
 	}

@@ -28,7 +28,6 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	r := fixture.NewRestorable(t)
 	var ran fixture.Runs
 	ordered := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("ledger", mesh.AnyType), fixture.Effect)
-	ordered.Ordered = true
 	local := []mesh.Subscription{
 		ordered,
 		outbox.Handle(outbox.New(fixture.WrappedPool{Pool: r.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect),

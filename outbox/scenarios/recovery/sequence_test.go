@@ -65,7 +65,6 @@ func handledInOrder(env *meshtest.Env) <-chan string {
 		}
 		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	return handled
 }

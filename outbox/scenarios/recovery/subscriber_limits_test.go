@@ -41,7 +41,6 @@ func TestLongScanStopsNoOtherSubscriberAndNoUnorderedOne(t *testing.T) {
 			select gen_random_uuid(), 'billing', 'order.placed', 'order', 'old', '0', 'text/plain', 't', 'skipped', 1, now() from generate_series(1, 2000)`)
 		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
 		stock := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stock", mesh.AnyType), noEffect)
-		stock.Ordered = true
 		s.start(stock)()
 		s.lose(s.subscription())
 		// A locked row keeps billing's scan in its second batch.

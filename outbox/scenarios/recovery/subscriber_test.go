@@ -252,7 +252,6 @@ func TestOrderedSubscriberGetsLostEventsFirstEvenIfTheRelayComesLate(t *testing.
 	withTwoServices(t, func(s *twoServices) {
 		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
 		sub := s.subscription()
-		sub.Ordered = true
 		s.lose(sub)
 		s.write(s.shop, 3)
 		meshtest.Await(s.t, "a message", func() bool { return s.shop.Count(outbox.StatusDispatching) > 0 })
@@ -280,7 +279,6 @@ func TestRepairAfterNewerEventsSaysThatTheOrderIsLost(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		sub := s.subscription()
-		sub.Ordered = true
 		s.lose(sub)
 		exec(s.t, s.billing, `alter function mesh.read_mark rename to out_of_reach`) // so the handlers cannot notice the loss
 		s.start(sub)

@@ -265,7 +265,7 @@ func TestRestoredTapIsRepairedLikeAnySubscriber(t *testing.T) {
 				var owner fixture.Runs
 				s.ownSource(c.published, &owner)
 				tap := s.tap()
-				tap.Ordered = c.ordered
+				tap.Unordered = !c.ordered
 				var opts repair.Options
 				if backedUp := s.loseTapped(tap); c.since {
 					opts.Since = backedUp

@@ -26,7 +26,6 @@ import (
 
 func (s *twoServices) orderedSubscription() mesh.Subscription {
 	sub := s.subscription()
-	sub.Ordered = true
 	return sub
 }
 
@@ -70,7 +69,6 @@ func TestOrderedSubscriberWaitsForRecoverAfterARestoreUnderIt(t *testing.T) {
 				case "sql":
 					sub = sqlSubscription(s)
 				}
-				sub.Ordered = true
 				viewed := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stats", "order.viewed"), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
 				s.start(sub, viewed)
 				s.handle(2)
@@ -188,7 +186,6 @@ func TestCloneWaitsAndDoesNotStopItsOriginal(t *testing.T) {
 		stop()
 
 		sub := outbox.Handle(outbox.New(clone.Pool), charged, enter)
-		sub.Ordered = true
 		clone.Handle(sub) // it gets the lease
 		s.write(s.shop, 2)
 		time.Sleep(5 * time.Second)

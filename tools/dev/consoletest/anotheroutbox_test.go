@@ -81,7 +81,6 @@ func TestAnotherOutboxsEventIsSkippedAndReplayedWhereItBlocks(t *testing.T) {
 	shop, billing := twoOutboxes(t)
 	var mail mailServer
 	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), mail.send)
-	sub.Ordered = true
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	shop.env.Handle(sub)
 	written := billing.env.Write(receipt(1, 5), receipt(2, 5))

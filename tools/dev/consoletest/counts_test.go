@@ -64,7 +64,6 @@ func newKnownState(t *testing.T) knownState {
 		return nil
 	}
 	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), asNamed)
-	ledger.Ordered = true
 	subs := []mesh.Subscription{
 		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed), mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), asNamed), ledger,
 		mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), exhaust)), mesh.Tap("search", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), retry)),

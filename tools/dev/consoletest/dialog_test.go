@@ -23,7 +23,6 @@ func blockedReceipts(t *testing.T) (*server, []outbox.Written) {
 	env.Relay(outbox.RelayConfig{})
 	mail := new(mailServer)
 	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), mail.send)
-	sub.Ordered = true
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(sub)
 	written := env.Write(receipt(1, 5), receipt(2, 5))

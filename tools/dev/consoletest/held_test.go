@@ -24,7 +24,6 @@ func TestHeldAggregateLeadsToItsExhaustedEvent(t *testing.T) {
 		}
 		return mesh.Permanent(errors.New("the bank is down"))
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("ledger")

@@ -23,7 +23,6 @@ func TestReplayOffersToLeaveOutOvertakenEvents(t *testing.T) {
 		}
 		return nil
 	})
-	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	write := func(eventType, order, status string) string {

@@ -75,7 +75,6 @@ func TestFollowerOfAPostponedEventIsWaiting(t *testing.T) {
 	shipping := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Postpone(time.Hour, errors.New("not paid yet"))
 	})
-	shipping.Ordered = true
 	env.Handle(shipping)
 	env.Relay(outbox.RelayConfig{})
 	unpaid := env.Write(meshtest.Event("shipping"), meshtest.Event("shipping"))[0].Row.ID

@@ -82,7 +82,6 @@ func newEveryState(t *testing.T) everyState {
 		}
 		return nil
 	})
-	mail.Ordered = true
 	m, _ := startService(t, env, "shop", pdf, mail, mesh.Handle(mesh.RawRoute("prices", mesh.AnyType), succeed))
 	if _, err := m.PauseSubscription(t.Context(), "prices", time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)

@@ -69,7 +69,6 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		return nil
 	}
 	owner := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle)
-	owner.Ordered = true
 	handlers := roles.As(o.Env, mesh.RoleHandler)
 	bridge, err := mesh.New(handlers.NC, mesh.Config{})
 	must(nil, err)

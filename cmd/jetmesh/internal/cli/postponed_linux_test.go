@@ -90,7 +90,6 @@ func TestTerminalSaysWaitingForHeldEventsAlsoInAPipe(t *testing.T) {
 	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New(reason))
 	})
-	ledger.Ordered = true
 	o.Handle(ledger)
 	e := meshtest.Event("ledger")
 	e.AggregateType, e.AggregateID = "account", "7"
@@ -125,7 +124,6 @@ func TestOrderedPostponedEventIsListedAsPostponedAndItsFollowerAsWaiting(t *test
 	shipping := mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Postpone(time.Hour, errors.New("not paid yet"))
 	})
-	shipping.Ordered = true
 	o.Handle(shipping)
 	written := o.Write(meshtest.Event("shipping"), meshtest.Event("shipping"))
 	unpaid, follower := written[0].Row.ID, written[1].Row.ID

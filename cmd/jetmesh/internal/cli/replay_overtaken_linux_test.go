@@ -26,7 +26,6 @@ func TestReplayCountsOvertakenEventsAndLeavesThemOut(t *testing.T) {
 		return nil
 	}
 	ordered := mesh.Handle(mesh.RawRoute("view", mesh.AnyType), handle)
-	ordered.Ordered = true
 	o.Handle(ordered, mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle))
 	write := func(consumer, eventType, aggregateType, aggregateID, status string) string {
 		e := meshtest.Event(consumer)

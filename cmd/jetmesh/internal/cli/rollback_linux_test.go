@@ -34,7 +34,6 @@ func TestRollbackOfAnAddedTopicEndsWithoutAGap(t *testing.T) {
 				handled = append(handled, d.Data)
 				return nil
 			})
-			sub.Ordered = true
 			subs = append(subs, sub)
 		}
 		_, stop = o.Handle(subs...)

@@ -22,7 +22,6 @@ func TestSubsShowNamesBlockedAggregates(t *testing.T) {
 	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("closed"))
 	})
-	ledger.Ordered = true
 	o.Handle(ledger)
 	e := meshtest.Event("ledger")
 	e.AggregateType = "account"
@@ -44,7 +43,6 @@ func TestSubsShowNamesHeldAggregates(t *testing.T) {
 	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return errors.New("closed")
 	})
-	ledger.Ordered = true
 	o.Handle(ledger)
 	e := meshtest.Event("ledger")
 	e.AggregateType = "account"

@@ -33,7 +33,7 @@ func TestTopicAddedToAnOrderedSubscriberIsNamedBeforeAndAfterTheDeploy(t *testin
 	services.Log = zerolog.New(&log)
 	subscriber := func(name, eventType string, from mesh.From) mesh.Subscription {
 		s := mesh.Handle(mesh.Topic[struct{}]{Type: eventType}.Subscriber(name, from), func(context.Context, mesh.Delivery[struct{}]) error { return nil })
-		s.Ordered = name != "unordered"
+		s.Unordered = name == "unordered"
 		return s
 	}
 	var first []mesh.Subscription

@@ -95,26 +95,29 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 
 func newSubsSet(s *settings.Settings) *cobra.Command {
 	var to mesh.Settings
-	var ordered bool
+	var ordered, unordered bool
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscriber while it runs",
+	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--unordered|--ordered]", Short: "Change the AckWait or the order of a subscriber while it runs",
 		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscriber while it runs.
 
 Its processes finish their handlers and continue with the new setting.
-To turn order on, run the command and then deploy Ordered. To turn it off, deploy
-without Ordered and then run the command. The held events then go on.`,
+--unordered frees the events that wait behind an earlier one, without a deploy. Use it only
+for independent jobs. The order that you set stays until the subscriber's code agrees with it.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var now []string
 			if to.AckWait != 0 {
 				now = append(now, "has an AckWait of "+to.AckWait.String())
 			}
-			if cmd.Flags().Changed("ordered") {
+			if cmd.Flags().Changed("unordered") {
+				ordered = !unordered
+			}
+			if cmd.Flags().Changed("unordered") || cmd.Flags().Changed("ordered") {
 				to.Ordered = &ordered
 				now = append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
 			}
 			if len(now) == 0 {
-				return settings.NewUsageError(errors.New("which setting? Give --ack-wait or --ordered[=false]"))
+				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --unordered or --ordered"))
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "setSubscription", Target: args[0], TargetName: args[0] + ": it " + strings.Join(now, " and ")}, func() (err error) {
@@ -128,8 +131,10 @@ without Ordered and then run the command. The held events then go on.`,
 			})
 		}}
 	cmd.Flags().DurationVar(&to.AckWait, "ack-wait", 0, "how long NATS waits for a silent process before it delivers again")
-	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order")
+	cmd.Flags().BoolVar(&unordered, "unordered", false, "let no event wait for an earlier one of its aggregate")
+	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order again")
+	cmd.MarkFlagsMutuallyExclusive("unordered", "ordered")
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	settings.CommandLineOnly(cmd, "ack-wait", "ordered", "wait")
+	settings.CommandLineOnly(cmd, "ack-wait", "unordered", "ordered", "wait")
 	return cmd
 }

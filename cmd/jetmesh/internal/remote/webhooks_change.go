@@ -190,7 +190,7 @@ func newWebhooksCreate(s *settings.Settings) *cobra.Command {
 	var secret secretFlag
 	var consumers []string
 	var owner string
-	var ordered bool
+	var ordered, unordered bool
 	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events that reach NATS from now on", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: `Create an endpoint for events that reach NATS from now on.
 
@@ -207,7 +207,7 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 		if f.input.Name == "" || f.input.Url == "" {
 			return settings.NewUsageError(errors.New("give --name and --url"))
 		}
-		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Ordered: ordered}
+		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Ordered: ordered, Unordered: unordered}
 		if len(f.topics) > 0 && len(consumers) == 0 {
 			e.Consumers = []string{endpoints.TopicsConsumer}
 		}
@@ -233,8 +233,9 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	})
 	cmd.Flags().StringArrayVar(&consumers, "subscriber", nil, "subscriber whose events the endpoint gets; may be repeated, and cannot be changed (default webhook)")
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this subscriber, instead of a tap; --name is then optional")
-	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
-	settings.CommandLineOnly(cmd, "subscriber", "owner", "ordered")
+	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time, as --owner does; cannot be changed")
+	cmd.Flags().BoolVar(&unordered, "unordered", false, "with --owner: send the events of an aggregate side by side; cannot be changed")
+	settings.CommandLineOnly(cmd, "subscriber", "owner", "ordered", "unordered")
 	settings.CheckEmpty(cmd, "owner")
 	f.register(cmd)
 	secret.register(cmd)

@@ -166,7 +166,7 @@ func TestEventTooLargeForALeafNodeFails(t *testing.T) {
 			l := startLinked(t, "8MB", "1MB")
 			l.relay(l.hub)
 			sub := l.subscription(nil)
-			sub.Ordered = ordered
+			sub.Unordered = !ordered
 			stop := l.handle(l.leaf, sub)
 			fitting, large, small, last := l.write(900<<10), l.write(2<<20), l.write(10), l.write(2<<20)
 			l.await(fitting, outbox.StatusDispatched)

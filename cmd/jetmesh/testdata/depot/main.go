@@ -126,7 +126,6 @@ func handler(kind string) func(context.Context, pgx.Tx, mesh.Delivery[item]) err
 
 func (d *depot) ledger() mesh.Subscription {
 	s := outbox.Handle(d.box, booked.Subscriber("ledger", mesh.FromOldest), handler("ledger"))
-	s.Ordered = true
 	s.MaxAttempts = 1000
 	return s
 }

@@ -110,7 +110,7 @@ func (s *system) subscriptions() (subs []mesh.Subscription) {
 	for _, consumer := range consumers {
 		sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), s.journal.handle)
 		sub.AckWait = s.ackWait
-		sub.Ordered = consumer == ordered
+		sub.Unordered = consumer != ordered
 		subs = append(subs, sub)
 	}
 	return subs

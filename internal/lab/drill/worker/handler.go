@@ -62,12 +62,16 @@ func (h *handler) newMesh(nc *nats.Conn) (*mesh.Mesh, error) {
 func (h *handler) subscriptions() []mesh.Subscription {
 	limited := mesh.Handle(mesh.RawRoute(workload.Limited, workload.EventType), h.handle)
 	limited.Limit = mesh.Limit{Concurrency: workload.MaxRunning, Rate: 50}
+	jobs := func(consumer string, s mesh.Subscription) mesh.Subscription {
+		s.Unordered = true
+		return fairIfDrawn(consumer, s)
+	}
 	return h.withShortWaits(
-		fairIfDrawn(workload.Plain, mesh.Handle(mesh.RawRoute(workload.Plain, workload.EventType), h.handle)),
-		fairIfDrawn(workload.Once, h.once()),
+		jobs(workload.Plain, mesh.Handle(mesh.RawRoute(workload.Plain, workload.EventType), h.handle)),
+		jobs(workload.Once, h.once()),
 		fairIfDrawn(workload.Ordered, h.ordered(workload.Ordered)),
-		fairIfDrawn(workload.Limited, limited),
-		fairIfDrawn(workload.Replayed, mesh.Handle(mesh.RawRoute(workload.Replayed, workload.EventType), h.handleReplayed)),
+		jobs(workload.Limited, limited),
+		jobs(workload.Replayed, mesh.Handle(mesh.RawRoute(workload.Replayed, workload.EventType), h.handleReplayed)),
 		h.tap(workload.Late),
 		h.tap(workload.Ordered),
 	)

@@ -20,7 +20,6 @@ func (h *handler) tap(source string) mesh.Subscription {
 		h.journal.Append(workload.Tapped, d.ID, d.Attempt)
 		return nil
 	})
-	s.Ordered = true
 	return mesh.Tap(workload.Tap, s)
 }
 

@@ -9,7 +9,5 @@ import (
 
 // ordered returns a subscription that keeps the order of each aggregate.
 func (h *handler) ordered(consumer string) mesh.Subscription {
-	s := mesh.Handle(mesh.RawRoute(consumer, workload.EventType), h.handle)
-	s.Ordered = true
-	return s
+	return mesh.Handle(mesh.RawRoute(consumer, workload.EventType), h.handle)
 }

@@ -107,7 +107,6 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 			} else if h.takesBatches() {
 				sub = outbox.HandleBatch(outbox.New(h.pool), topic.Subscriber(string(s), from), h.postBatch)
 			}
-			sub.Ordered = true
 			m.Handle(h.withShortWaits(fairIfDrawn(string(s), sub))...)
 		}
 	}

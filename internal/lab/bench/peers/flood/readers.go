@@ -45,7 +45,7 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 		})
 		sub.BatchSize = 10
 	}
-	sub.Ordered = r.ordered
+	sub.Unordered = !r.ordered
 	if r.fair {
 		sub.FairBy = r.header()
 	}

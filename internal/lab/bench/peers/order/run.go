@@ -92,7 +92,7 @@ func (r *run) startProcess(ctx context.Context, s subscriber) error {
 			return r.arrive(d.Data)
 		})
 	}
-	sub.Ordered = !s.unordered
+	sub.Unordered = s.unordered
 	if s.slow {
 		sub.Concurrency = 8
 	}
