@@ -5,9 +5,12 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -43,6 +46,35 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestEventsThatWaitFiveMinutesBehindAnotherAlert(t *testing.T) {
+	paged(t, func(t *testing.T, p *pagedMesh) {
+		p.relay()
+		p.serve(p.Pool)
+		postponing := mesh.Postpone(time.Hour, errors.New("not paid yet"))
+		m, _ := p.Handle(returning("shipping", postponing), returning("alone", postponing), meshtest.Unordered(returning("jobs", postponing)))
+		head := p.Write(meshtest.Event("shipping"), meshtest.Event("alone"), meshtest.Event("jobs"))[0].Row.ID
+		time.Sleep(10 * time.Minute)
+		follower := p.Write(meshtest.Event("shipping"), meshtest.Event("jobs"))[0].Row.ID
+		time.Sleep(4*time.Minute + 30*time.Second)
+		p.expectAlerts()
+		time.Sleep(2 * time.Minute)
+		p.expectAlerts("subscription.unhealthy: shipping needs attention")
+
+		subs, err := m.Subscriptions(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := subhealth.Read(t.Context(), subhealth.Sources{Mesh: m, DB: p.Pool}, subs).All(subs)["shipping"].Conditions[0]
+		if !strings.Contains(c.Evidence, "behind event "+head) || !regexp.MustCompile(`replay or skip.*subs set shipping --unordered`).MatchString(c.Remedy) {
+			t.Errorf("got %s; %s", c.Evidence, c.Remedy)
+		}
+		if err := m.SetSubscription(t.Context(), "shipping", mesh.Settings{Ordered: new(false)}, 0); err != nil {
+			t.Fatal(err)
+		}
+		p.AwaitStatus(follower, outbox.StatusFailed) // it is postponed too
+	})
 }
 
 func TestOverviewNamesDeadLettersWithoutRows(t *testing.T) {

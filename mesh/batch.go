@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/obs/advice"
 )
 
-// A Batch is the events of one call of a handler made with [HandleBatch]. It is never empty. In an Ordered subscription it
+// A Batch is the events of one call of a handler made with [HandleBatch]. It is never empty. Unless the subscription is Unordered, it
 // has at most one event of each aggregate.
 type Batch[T any] []BatchDelivery[T]
 

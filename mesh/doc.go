@@ -62,9 +62,9 @@
 //
 // # Order
 //
-// A subscription with [Subscription.Ordered] handles the events of each aggregate (aggregate type and id) one at a time, in
+// A subscription handles the events of each aggregate (aggregate type and id) one at a time, in
 // the order of their commits. Different aggregates run side by side, in all its processes. The relay keeps that order, so
-// there is none between two outboxes.
+// there is none between two outboxes. [Subscription.Unordered] opts out.
 //
 //   - A retrying, postponed or exhausted event holds the later events of its aggregate in the outbox, until it succeeds
 //     or an operator skips it. [Mesh.Blocked] lists the aggregates behind a retrying event.

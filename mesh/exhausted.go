@@ -20,7 +20,7 @@ import (
 //
 // If fn fails or crashes, operators are alerted at once, and see both errors. fn is retried for the subscription's
 // RetryFor, and for at least an hour, unless its error is [Permanent]. The event is exhausted after that. Until fn has
-// ended, the event shows as retrying, and the later events of an Ordered aggregate wait.
+// ended, the event shows as retrying, and the later events of its aggregate wait.
 //
 // fn has the Timeout, Backoff, Limit and [Middleware] of the handler. Its runs are in the event's delivery log.
 func OnExhausted(s Subscription, fn func(ctx context.Context, d Delivery[[]byte], cause error) error) Subscription {

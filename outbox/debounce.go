@@ -143,8 +143,7 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 	return w, nil
 }
 
-// CancelDebounced deletes the debounced events that still wait, and returns their number, which may be 0. Call it before
-// you write an event that they must not follow, such as the deletion of their aggregate.
+// CancelDebounced deletes the debounced events that still wait, and returns their number, which may be 0.
 //
 // Make e as you would to write or publish it. It names the events by its Consumer, its Type and its Debounce.Key. Without
 // a key, it names those about its aggregate, whatever their keys. Its other fields are ignored, except for the header

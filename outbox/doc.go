@@ -88,12 +88,12 @@
 //
 // # Order
 //
-// Events are sent in no particular order, unless their consumer's owner is ordered (see [mesh.Subscription]). Then
-// the events of each aggregate (type and id) are sent in commit order, and only one message of an aggregate is in flight
-// at a time. Later events wait in their rows, also behind an exhausted event.
+// The events of each aggregate (type and id) are sent in commit order, whether they are written or published. Only one message
+// of an aggregate is in flight at a time. Later events wait in their rows, also behind an exhausted event.
+// [mesh.Subscription.Unordered] opts out.
 //
-// There is no order between a written and a published event, or between two outboxes. A scheduled or debounced event
-// takes its place when it is due.
+// There is no order between two outboxes. A scheduled event takes its place when it is due. So does a debounced one, unless
+// a later event of its aggregate ends its wait.
 //
 // # Consumers without an owner
 //

@@ -39,7 +39,7 @@ type Row struct {
 	DuplicateOf  string // id of another outbox's event with the same action, or of a replacement; see [Row.ReplacedBy]
 	Unowned      bool   // only taps have received the event; an owner that starts before the row is purged gets it
 	// Held is set for a pending event that waits behind an earlier event of its aggregate; see
-	// [mesh.Subscription.Ordered]. HeldBy is the id of that event, or "" if it has just been settled. Only [Get] and
+	// [mesh.Subscription.Unordered]. HeldBy is the id of that event, or "" if it has just been settled. Only [Get] and
 	// [Find] set both.
 	Held        bool
 	HeldBy      string

@@ -66,7 +66,7 @@ from unnest(array['failed', 'retry', 'republish', 'redeliver']) s (state), later
 	select status, next_retry_at from {{schema}}.outbox where tracked_status between s.state and s.state order by tracked_status, seq limit $1
 ) f`
 
-// A HeldAggregate has events that wait behind an earlier one; see mesh.Subscription.Ordered.
+// A HeldAggregate has events that wait behind an earlier one; see mesh.Subscription.Unordered.
 type HeldAggregate struct {
 	Consumer, AggregateType, AggregateID string
 
@@ -75,6 +75,8 @@ type HeldAggregate struct {
 	Oldest time.Duration // age of the oldest held event
 	// HeadInProgress says that the head is not exhausted: it waits, runs or is retried, and needs no operator.
 	HeadInProgress bool
+	// Blocked is how long events have waited since the head has failed or was postponed; 0 if it has done neither.
+	Blocked time.Duration
 }
 
 // HeldAggregates lists up to limit held aggregates of the given consumers, or of all if none is given, the oldest
@@ -84,8 +86,9 @@ func (s Schema) HeldAggregates(ctx context.Context, db Querier, limit int, consu
 		return nil, err
 	}
 	scan := func(row pgx.CollectableRow) (h HeldAggregate, err error) {
-		var oldest float64
-		err = row.Scan(&h.Consumer, &h.AggregateType, &h.AggregateID, &h.Head, &h.Events, &oldest, &h.HeadInProgress)
+		var oldest, blocked float64
+		err = row.Scan(&h.Consumer, &h.AggregateType, &h.AggregateID, &h.Head, &h.Events, &oldest, &h.HeadInProgress, &blocked)
+		h.Blocked = seconds(blocked)
 		h.Oldest = seconds(oldest)
 		return h, err
 	}

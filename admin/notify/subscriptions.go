@@ -115,7 +115,7 @@ func (s *survey) healthProblems(context.Context) (found surveyResult, err error)
 			p.Since = c.Since
 			p.Count = max(h.Waiting, h.Retrying)
 		}
-		if c.State == subhealth.Restored || len(c.MissingTypes) > 0 { // it does not end by itself
+		if c.State == subhealth.Restored || len(c.MissingTypes) > 0 || c.Head != nil { // it has lasted, or does not end by itself
 			p.Early = false
 		}
 		if id, isEndpoint := endpoints.IDOf(sub.Name); isEndpoint {

@@ -48,13 +48,3 @@ func AnnounceEdit(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, o O
 	_, err := box.Publish(ctx, tx, e)
 	return err
 }
-
-var OrderDeleted = mesh.Topic[Order]{Type: "order.deleted", AggregateType: "order"}
-
-func AnnounceDelete(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, o Order) error {
-	if _, err := box.CancelDebounced(ctx, tx, OrderEdited.New(o.ID, o)); err != nil {
-		return err
-	}
-	_, err := box.Publish(ctx, tx, OrderDeleted.New(o.ID, o))
-	return err
-}

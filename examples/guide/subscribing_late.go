@@ -32,11 +32,13 @@ type LoginCode struct{ To, Code string }
 var SendLoginCode = mesh.Route[LoginCode]{Consumer: "login-codes", Type: "login-code.send", AggregateType: "user"}
 
 func LoginCodes(mailer Mailer) mesh.Subscription {
-	return mesh.Handle(SendLoginCode, func(ctx context.Context, d mesh.Delivery[LoginCode]) error {
+	codes := mesh.Handle(SendLoginCode, func(ctx context.Context, d mesh.Delivery[LoginCode]) error {
 		if time.Since(d.Time) > 10*time.Minute {
 			d.Note("not sent: the code has expired")
 			return nil
 		}
 		return mailer.Send(ctx, d.PublishedID(), d.Data.To, "Your code is "+d.Data.Code)
 	})
+	codes.Unordered = true // a new code need not wait for a failed one
+	return codes
 }

@@ -10,8 +10,7 @@ import (
 // Debounce merges a burst of events into one. The event waits like a scheduled one. Meanwhile each event with the same
 // key, consumer and type replaces its content and its time. Once it has left, the next write makes a new event.
 //
-// An event that is not debounced overtakes a waiting one, even for an Ordered subscriber. To prevent that, call the
-// outbox client's CancelDebounced first.
+// A later event of its aggregate ends the wait, if an ordered subscriber gets both.
 //
 // A debounced event cannot have an ID, an IdempotencyKey or a NotBefore.
 type Debounce = struct {

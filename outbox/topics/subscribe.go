@@ -41,15 +41,26 @@ type Subscribed struct {
 	// It may handle the events up to then again, if their copies and inbox notes were purged, or a rebuild has left
 	// them out.
 	RepeatsUntil time.Time `json:"repeatsUntil,omitzero"`
-	// LateHistory means that the consumer's owner is ordered, but may get this type's past events after newer ones of its
-	// other types. [Operator.Rebuild] delivers all of them in order.
+	// LateHistory means that the consumer's owner is ordered, and this type's past events may precede ones that it has
+	// handled. If they do, relays withhold them. [Operator.Rebuild] delivers all of them in order.
 	LateHistory bool `json:"lateHistory,omitempty"`
 }
 
 // Subscribe makes every outbox copy the events of a type to a consumer, beginning at from. It also resubscribes a
 // consumer that an operator has unsubscribed, which a handler cannot do. If the consumer already subscribes, nothing
-// changes: use [Operator.Rebuild] to deliver events again. A tap cannot subscribe.
+// changes: use [Operator.Rebuild] to deliver events again. But if the type's history is withheld, [mesh.FromNow] gives that up.
+// A tap cannot subscribe.
 func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, from mesh.From) (Subscribed, error) {
+	return o.subscribe(ctx, consumer, eventType, from, false)
+}
+
+// SubscribeInAnyOrder is [Operator.Subscribe] for handlers that are right in any order. The type's history is delivered even
+// after newer events. That includes a history that is withheld, which keeps its start.
+func (o Operator) SubscribeInAnyOrder(ctx context.Context, consumer, eventType string, from mesh.From) (Subscribed, error) {
+	return o.subscribe(ctx, consumer, eventType, from, true)
+}
+
+func (o Operator) subscribe(ctx context.Context, consumer, eventType string, from mesh.From, anyOrder bool) (Subscribed, error) {
 	result := Subscribed{Consumer: consumer, Type: eventType, Purged: []Purge{}}
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
 		return result, err
@@ -66,11 +77,12 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 		return result, err
 	}
 	result.Subscription = owner.Subscription
-	mayMisorder := owner.Ordered && from != mesh.FromNow && !flowstate.IsConsumer(consumer) && !advice.LateHistory.Ignored()
+	inOrder := owner.Ordered && !anyOrder && from != mesh.FromNow && !flowstate.IsConsumer(consumer) && !advice.LateHistory.Ignored()
 	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
 		return result, err
 	}
+	withheldUntil := subscribers.WithheldUntil(reports, consumer, eventType)
 	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
 		entry, known := s.Topics[eventType]
 		result.Changed = !known || entry.Removed
@@ -78,17 +90,20 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 		if entry.Removed && from != mesh.FromNow && start.Before(entry.ChangedAt) {
 			result.RepeatsUntil = entry.ChangedAt
 		}
-		result.LateHistory = result.Changed && mayMisorder && s.WouldMisorder(eventType, start, reports)
-		if result.LateHistory {
-			s.Marks.Misordered = subscribers.Misordered{At: o.Mesh.Now().UTC(), Type: eventType, Run: s.Run}
-		}
+		result.LateHistory = result.Changed && inOrder && s.WouldMisorder(eventType, start, reports)
 		switch {
 		case !known && len(reports) == 0:
 			// NATS may have lost a subscriber that no relay has written back yet. Do not record this as an operator's
 			// change, which would reset the subscriber's position in the log.
-			s.Set(eventType, subscribers.Topic{Start: start})
+			s.Set(eventType, subscribers.Topic{Start: start, InOrder: inOrder})
 		case result.Changed:
-			s.Change(eventType, subscribers.Topic{Start: start}, o.Mesh.Now())
+			s.Change(eventType, subscribers.Topic{Start: start, InOrder: inOrder}, o.Mesh.Now())
+		case !withheldUntil.IsZero() && (from == mesh.FromNow || anyOrder):
+			if from == mesh.FromNow {
+				entry.Start = withheldUntil
+			}
+			result.Changed = true
+			s.Change(eventType, subscribers.Topic{Start: entry.Start}, o.Mesh.Now())
 		}
 		return result.Changed
 	})

@@ -92,6 +92,14 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []cause)
 		causes = append(causes, lasting)
 	}
 	for _, c := range h.Conditions {
+		if c.Head != nil && c.Head.HeadInProgress && !slices.ContainsFunc(h.Conditions, isNamedBefore) { // heldCauses reports an exhausted head
+			held := conditionCause(sub.Name, &subhealth.Health{}, c)
+			held.Count = int(c.Head.Events)
+			held.SampleId = c.Head.Head
+			causes = append(causes, held)
+		}
+	}
+	for _, c := range h.Conditions {
 		idle := c.State == subhealth.NoProcess && c.Level != subhealth.Attention
 		if !idle && slices.Contains([]string{subhealth.Altered, subhealth.NoProcess, subhealth.Crashing, subhealth.Starved, subhealth.Hung, subhealth.Stalled, subhealth.Behind}, c.State) {
 			return append(causes, conditionCause(sub.Name, h, c))
@@ -99,6 +107,9 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []cause)
 	}
 	return causes
 }
+
+// isNamedBefore reports whether a condition has a cause that explains why events wait behind another.
+func isNamedBefore(c subhealth.Condition) bool { return c.Overtime || c.Unhandled }
 
 // addMissingHandler names a type that lacks a handler, unless a cause about its failing events does.
 func addMissingHandler(o *draft, name string, h *subhealth.Health) {

@@ -114,8 +114,8 @@ func (s *Snapshot) HealthFacts(ctx context.Context, t *Tally) *subhealth.Facts {
 	h := &s.health
 	f := &subhealth.Facts{
 		Now: cmp.Or(h.natsTime, time.Now()), NoRelay: h.noRelay, Oldest: h.oldest, Losses: h.losses, Rewinds: h.rewinds, Unread: slices.Clip(h.unread), Errors: s.processErrors(),
-		Failures: map[string]subhealth.Failures{},
-		Queues:   subhealth.Queues{Unserved: h.queues.Unserved, ByName: map[string]subhealth.Queue{}}, Endpoints: s.endpointStates(),
+		Failures: map[string]subhealth.Failures{}, Held: s.Held,
+		Queues: subhealth.Queues{Unserved: h.queues.Unserved, ByName: map[string]subhealth.Queue{}}, Endpoints: s.endpointStates(),
 		HideErrors: !access.ActorOf(ctx).May(access.ViewDoctor),
 	}
 	if !s.IsCurrent(NATSServer) || s.At.IsZero() {

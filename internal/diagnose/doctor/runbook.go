@@ -154,7 +154,7 @@ var descriptions = []struct {
 		{"topics.misspelt", "docs/operating/runbook.md#a-subscriber-is-stuck",
 			"A webhook endpoint's tenant or filter nearly matches the headers of recent events, but not exactly."},
 		{"topics.order", "docs/operating/runbook.md#a-subscriber-is-stuck",
-			"An ordered subscriber got the past events of a new type after newer events."},
+			"The history of a subscriber's new type is withheld, or several outboxes publish one of its aggregate types."},
 		{"topics.rebuild", "docs/operating/runbook.md#a-subscriber-is-stuck",
 			"The rebuild of a read model has not finished."},
 		{"topics.corrupt", "docs/operating/runbook.md#a-subscriber-is-stuck",

@@ -55,6 +55,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	} else if err != nil {
 		return findings, err
 	}
+	findings = append(findings, severalOutboxesFindings(e.topics, durables)...)
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
 		return findings, err
@@ -72,9 +73,6 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		if p.Reason == topicwatch.NotSubscribed {
 			f = f.advises(advice.WrittenOnly)
 		}
-		if p.Reason == topicwatch.LateHistory {
-			f = f.advises(advice.LateHistory)
-		}
 		f.Check = checkNameByReason[p.Reason]
 		f.Subject = p.Consumer
 		listed[f.Check]++
@@ -89,6 +87,23 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	}
 	return findings, err
 }}
+
+// severalOutboxesFindings names the ordered subscribers that get one aggregate type from several outboxes.
+func severalOutboxesFindings(m *topicwatch.Mesh, durables []mesh.Durable) (findings []Finding) {
+	for _, s := range m.Subscribers {
+		if len(findings) == maxListedSubscribers || !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Ordered && slices.Contains(d.Consumers, s.Consumer) }) {
+			continue
+		}
+		if aggregateType, outboxes := s.SharedAggregateType(m.Reports); aggregateType != "" {
+			f := ok("it gets the events of aggregate type %s from %s, which have no common order", aggregateType, joinFirstFew(outboxes, " and ")).
+				level(Warning, "if they publish about the same aggregates, write handlers that are right in any order").advises(advice.SeveralOutboxes)
+			f.Check = "topics.order"
+			f.Subject = s.Consumer
+			findings = append(findings, f)
+		}
+	}
+	return findings
+}
 
 // unpublishedFindings lists the subscribed types that have had no event. That is no warning, since a type may be new or rare.
 func unpublishedFindings(m *topicwatch.Mesh) []Finding {

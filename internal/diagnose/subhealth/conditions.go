@@ -56,7 +56,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.relay, s.retries, s.backlog, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.relay, s.retries, s.held, s.backlog, s.doubt} {
 		check()
 	}
 	return s.found
@@ -224,6 +224,9 @@ func (s *subject) retries() {
 		c.Overtime = true
 	}
 	if len(missing) > 0 {
+		if c.State == Blocked && !c.Overtime && !s.failures.OtherErrors {
+			failed = 0 // its events wait for their handler in their rows
+		}
 		c = withMissingHandlers(c, missing, failed, s.Now)
 	} else if since := s.failures.UnhandledSince; LacksHandler(since, s.Now) {
 		c.Level = Attention

@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -26,6 +27,7 @@ type Facts struct {
 	Running     map[string]bool // nil if the processes could not be read
 	Errors      []lasterror.Report
 	Failures    map[string]Failures
+	Held        []outbox.HeldAggregate // of one outbox
 	Oldest      Oldest
 	Endpoints   map[string][]Endpoint
 	Queues      Queues
@@ -58,12 +60,14 @@ type Failures struct {
 	Overtime            view.Overtime // among the retrying ones; they have no attempts left
 	TimedOut            bool          // some are retrying after a timeout
 	UnhandledSince      time.Time     // since when events have waited for a handler of their type
+	OtherErrors         bool          // some are retrying for another reason than that
 	Held                int           // the later events of their aggregates, if known
 }
 
 // NoteRetrying notes the error code of events that have been retrying since a time.
 func (f *Failures) NoteRetrying(code string, since time.Time) {
 	f.TimedOut = f.TimedOut || code == mesh.CodeTimeout
+	f.OtherErrors = f.OtherErrors || code != mesh.CodeNoHandler
 	if code == mesh.CodeNoHandler && (f.UnhandledSince.IsZero() || since.Before(f.UnhandledSince)) {
 		f.UnhandledSince = since
 	}

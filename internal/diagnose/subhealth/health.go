@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
 
@@ -37,7 +38,8 @@ type Condition struct {
 	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
 	Facts     map[string]any `json:"-"` // for doctor's JSON
 
-	MissingTypes []string `json:"-"` // of Unhandled: the types, if processes report them
+	Head         *outbox.HeldAggregate `json:"-"` // the aggregate whose events have waited too long behind one
+	MissingTypes []string              `json:"-"` // of Unhandled: the types, if processes report them
 }
 
 // The states. Causes come before their consequences.
@@ -59,7 +61,7 @@ const (
 	Failing        = "failing"         // events are exhausted
 	Missed         = "missed"          // its webhook endpoint was not sent some events
 	NoRelay        = "no-relay"        // no outbox has an active relay, so nothing new arrives
-	Blocked        = "blocked"         // it is ordered, and aggregates wait behind retrying events
+	Blocked        = "blocked"         // it is ordered, and aggregates wait behind failed or postponed events
 	Retrying       = "retrying"
 	Behind         = "behind"  // an event that is not retrying has waited for five minutes
 	Unknown        = "unknown" // some facts could not be read

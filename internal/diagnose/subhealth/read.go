@@ -97,6 +97,10 @@ func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Fac
 		postponed, err = failureRows(ctx, from)
 		return err
 	})
+	read("held events", func() (err error) {
+		f.Held, err = readHeld(ctx, from)
+		return err
+	})
 	reading.Wait()
 	f.addPostponed(postponed, subs)
 	slices.Sort(f.Unread)

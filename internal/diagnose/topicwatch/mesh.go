@@ -14,7 +14,6 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
@@ -25,7 +24,6 @@ const (
 
 	resetPatience       = time.Minute // how long emptying a read model may take before operators are told
 	failedResetShownFor = time.Hour
-	lateHistoryShownFor = 24 * time.Hour // its handlers may be right in any order, and then need no rebuild
 )
 
 // A Mesh is what NATS knows about the topics of all outboxes.
@@ -284,15 +282,20 @@ func (s subscriber) unsubscribed() Problem {
 }
 
 func (s subscriber) lateHistory() Problem {
-	m := s.Marks.Misordered
-	if m.Run != s.Run || s.now.Sub(m.At) > lateHistoryShownFor || advice.LateHistory.Ignored() {
-		return Problem{}
+	for _, eventType := range s.Active() {
+		until := subscribers.WithheldUntil(s.mesh.Reports, s.Consumer, eventType)
+		if until.IsZero() {
+			continue
+		}
+		subscribe := "`jetmesh topics subscribe " + s.Consumer + " " + eventType
+		return Problem{
+			Reason: LateHistory, Stuck: true,
+			Text: "the history of " + eventType + " is withheld, because it would follow newer events of the same aggregates",
+			Advice: "to deliver all types again in order, run " + subscribers.RebuildCommand(s.Consumer) + "; to do without the history, " +
+				subscribe + " --from now`; if its handlers are right in any order, " + subscribe + " --from oldest --any-order`",
+		}
 	}
-	return Problem{
-		Reason: LateHistory, Since: m.At,
-		Text:   "it is ordered, but got the history of " + m.Type + " after newer events of its other types",
-		Advice: "unless its handlers are right in any order, repair its data, as with " + subscribers.RebuildCommand(s.Consumer) + "; this warning ends after a day",
-	}
+	return Problem{}
 }
 
 func (s subscriber) rebuilding() Problem {

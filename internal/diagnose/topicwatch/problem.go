@@ -23,7 +23,7 @@ const (
 	Unsubscribed  = "topic_unsubscribed"   // a handler runs for a type from which an operator has unsubscribed
 	DeclaresLess  = "topic_declares_less"  // the code declares a shorter retention than it once did
 	Rebuilding    = "topic_rebuilding"     // a rebuild is unfinished
-	LateHistory   = "topic_late_history"   // an ordered subscriber has got a type's history after newer events
+	LateHistory   = "topic_late_history"   // a type's history is withheld, since it would follow newer events
 )
 
 // A Problem is one thing that an operator should mend.

@@ -65,7 +65,7 @@ func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) err
 	}
 	consumers := s.Consumers()
 	for r, from := range s.Topics {
-		if s.Ordered && !from.Now && from.Find == nil { // a flow finds its start, and expects events in any order
+		if s.Ordered && !from.Now && from.Find == nil && !advice.LateHistory.Ignored() { // a flow finds its start, and keeps early events
 			g.orderedPast.Store(r, true)
 		}
 	}
@@ -145,7 +145,8 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 		for eventType, from := range batch[sub.Consumer] {
 			changed = sub.Marks.Declare(eventType, from.Retention, g.bus.Now()) || changed
 			if _, present := sub.Topics[eventType]; !present {
-				sub.Set(eventType, subscribers.Topic{Start: from.Time})
+				_, inOrder := g.orderedPast.Load(Route{Consumer: sub.Consumer, EventType: eventType})
+				sub.Set(eventType, subscribers.Topic{Start: from.Time, InOrder: inOrder})
 				types = append(types, eventType)
 			}
 		}
@@ -172,24 +173,9 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 		types, _ := added.Load(sub.Consumer)
 		for _, eventType := range types.([]string) {
 			g.logSubscribed(sub.Consumer, eventType, sub.Topics[eventType].Start, reports())
-			g.noteLateHistory(ctx, sub, eventType, types.([]string), reports())
 		}
 	}
 	return unreadable, nil
-}
-
-// noteLateHistory warns, and marks the subscriber for operators, if one of the added types breaks its order.
-func (g *subscriberRegistrar) noteLateHistory(ctx context.Context, sub subscribers.Subscriber, eventType string, added []string, reports []subscribers.Report) {
-	before := sub
-	before.Topics = maps.Clone(sub.Topics)
-	maps.DeleteFunc(before.Topics, func(t string, _ subscribers.Topic) bool { return slices.Contains(added, t) })
-	_, ordered := g.orderedPast.Load(Route{Consumer: sub.Consumer, EventType: eventType})
-	if !ordered || advice.LateHistory.Ignored() || !before.WouldMisorder(eventType, sub.Topics[eventType].Start, reports) {
-		return
-	}
-	err := g.store.Mark(ctx, sub.Consumer, subscribers.Marks{Misordered: subscribers.Misordered{At: g.bus.Now().UTC(), Type: eventType, Run: sub.Run}})
-	advice.LateHistory.Warn(&g.bus.Log).Err(err).Str("consumer", sub.Consumer).Str("type", eventType).
-		Msg("an ordered subscriber gets a new type's history after newer events: rebuild it, unless its handlers are right in any order")
 }
 
 // logTombstones warns once about each wanted type from which an operator has unsubscribed the consumer.

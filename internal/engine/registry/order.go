@@ -2,11 +2,16 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -55,4 +60,25 @@ func (reg *Registry) ChangeOrder(ctx context.Context, cfg jetstream.ConsumerConf
 		return found
 	})
 	return c, err
+}
+
+// Unordered lists the subscriptions that become ordered if their code says nothing. That includes the taps of an old release.
+func (reg *Registry) Unordered(ctx context.Context) (names []string, err error) {
+	infos, _, err := reg.bus.JS.Durables(ctx, reg.bus.Names.EventsStream())
+	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil, err
+	}
+	for _, info := range infos {
+		d, isOwner := DurableOf(info)
+		tap, isTap := strings.CutPrefix(info.Name, taps.FormerDurable(""))
+		switch {
+		case OrderOf(info.Config) != Order{}:
+		case isOwner:
+			names = append(names, d.Subscription)
+		case isTap && !hookstream.IsWebhooks(tap):
+			names = append(names, tap)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
 }

@@ -27,8 +27,6 @@ type Marks struct {
 	Retired int `json:"retired,omitempty"`
 	// Wrote is one more than the latest run in which a transactional handler wrote or published an event.
 	Wrote int `json:"wrote,omitempty"`
-	// Misordered is the latest type whose history came out of order.
-	Misordered Misordered `json:"misordered,omitzero"`
 	// Keep holds the retentions that the subscriber's code has declared; see [Keep] for the keys. Do not modify the
 	// map: replace it with a changed copy.
 	Keep map[string]Keep `json:"keep,omitempty"`
@@ -50,10 +48,6 @@ func (m *Marks) Merge(other Marks) (changed bool) {
 			*ours = theirs
 			changed = true
 		}
-	}
-	if other.Misordered.At.After(m.Misordered.At) {
-		m.Misordered = other.Misordered
-		changed = true
 	}
 	return m.mergeKeeps(other.Keep) || changed
 }

@@ -5,17 +5,20 @@ import (
 	"time"
 )
 
-// Misordered notes that an ordered subscriber was given a type's history after newer events of its other types.
-type Misordered struct {
-	At   time.Time `json:"at"`
-	Type string    `json:"type"`
-	Run  int       `json:"run,omitempty"` // a later run has delivered all types in order
+// MisorderWarning is for a deploy that adds a type with a history. It continues a sentence that begins with the subscription's name.
+func MisorderWarning(consumer string) string {
+	return "is ordered, so this type's history is withheld if it would follow newer events of the same aggregates. " +
+		"Subscribe with mesh.FromNow. If it needs the history, run " + RebuildCommand(consumer) + " after the deploy"
 }
 
-// MisorderWarning is for a deploy that adds such a type. It continues a sentence that begins with the subscription's name.
-func MisorderWarning(consumer string) string {
-	return "is ordered, but would get this type's history after newer events of its other types. Unless its handlers are right in any order, " +
-		"subscribe with mesh.FromNow. If it needs the history, run " + RebuildCommand(consumer) + " after the deploy"
+// WithheldUntil returns a start that leaves out the history that outboxes withhold, or zero if none does.
+func WithheldUntil(reports []Report, consumer, eventType string) (until time.Time) {
+	for _, r := range reports {
+		if t := r.Consumers[consumer].Withheld[eventType]; !t.IsZero() && (until.IsZero() || t.Before(until)) {
+			until = t
+		}
+	}
+	return until
 }
 
 // RebuildCommand returns the command that delivers all of a subscriber's types in order, in backticks.
@@ -39,4 +42,20 @@ func (s Subscriber) WouldMisorder(eventType string, start time.Time, reports []R
 			return other != eventType && !unrelated && delivered && newer
 		})
 	})
+}
+
+// SharedAggregateType returns an aggregate type whose events the subscriber gets from several outboxes, and their names.
+func (s Subscriber) SharedAggregateType(reports []Report) (aggregateType string, outboxes []string) {
+	first := map[string]int{} // by aggregate type: a report that has it
+	types := s.Active()
+	for i, r := range reports {
+		for _, eventType := range types {
+			aggregateType = r.Types[eventType].AggregateType
+			if j, seen := first[aggregateType]; seen && j != i && aggregateType != "" {
+				return aggregateType, []string{reports[j].Name, r.Name}
+			}
+			first[aggregateType] = i
+		}
+	}
+	return "", nil
 }

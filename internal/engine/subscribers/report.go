@@ -19,7 +19,7 @@ type Report struct {
 	// Index is the revision of the [Index] up to which the relay has applied all subscribers.
 	Index uint64                `json:"index"`
 	Types map[string]TypeReport `json:"types,omitempty"`
-	// Consumers lists only subscribers that are behind, are stopped, or have been rebuilt.
+	// Consumers lists only subscribers that are behind, are stopped, lack a history, or have been rebuilt.
 	Consumers map[string]Progress `json:"consumers,omitempty"`
 
 	Head             int64         `json:"head,omitempty"`             // the highest position in the log
@@ -108,6 +108,8 @@ type Progress struct {
 	// Stopped says why copying has stopped for longer than a moment: one of the constants below.
 	Stopped string `json:"stopped,omitempty"`
 	Loss    Loss   `json:"loss,omitzero"`
+	// Withheld has the types whose history waits for an operator, each with the time at which that history ends.
+	Withheld map[string]time.Time `json:"withheld,omitempty"`
 }
 
 // Values of Progress.Stopped.

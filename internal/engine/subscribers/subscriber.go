@@ -33,6 +33,8 @@ type Topic struct {
 	// ChangedAt is the time of an operator's latest change, and zero if only handlers have registered the type. When it
 	// advances, relays move the subscriber's position in the log to Start.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
+	// InOrder makes a relay withhold the history since Start, if it would follow newer events of the same aggregates.
+	InOrder bool `json:"inOrder,omitempty"`
 }
 
 // Merge combines other into s, and reports whether s changed. The higher rebuild count wins. For each type the later

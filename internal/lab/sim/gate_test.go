@@ -41,7 +41,7 @@ var oldFaults = []oldFault{
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
 		{"outbox/replace.go", "r.row.Status != StatusSkipped {", "!FAULT && @"}}},
 	{"an event keeps its number although another commits first", "event-is-written-first-and-commits-last", [][3]string{
-		{"outbox/migrations/0058_commit_order.up.sql", "not found or", "SQL_FAULT or @"}}},
+		{"outbox/migrations/0060_one_order.up.sql", "not moves and behind is null", "SQL_FAULT or @"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
 		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
 	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{

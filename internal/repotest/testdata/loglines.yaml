@@ -263,6 +263,9 @@
     - "the durable's settings differ from the code, and the process follows the durable: change the code, or run the command"
   note: "See [AckWait and order](docs/operating/changing-services.md#ackwait-and-order)."
 - lines:
+    - "withholding a new type's history, which would follow newer events: run `jetmesh doctor`"
+  note: "See [Add a topic later](docs/guide/ordering.md#add-a-topic-later)."
+- lines:
     - "the subscription cannot start again after a change, retrying"
   note: "The subscriber's settings in the code differ from the settings that NATS stores."
 

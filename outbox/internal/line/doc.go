@@ -2,7 +2,7 @@
 // the protocol's SQL. The relay's part is in its files line*.go, and a process's part in those of package consume.
 //
 // A line is the unsettled events of one consumer and aggregate in one outbox. Its first event is the head, and the others
-// are followers. They are sorted by place, which is the seq except for an edited event: that has its original's place.
+// are followers. They are sorted by place, which is usually the seq. An edited event has its original's place.
 //
 //	new row ─▶ follower ───────────────────▶ head ─▶ in flight ─▶ success or skip: the next row is the head
 //	            │ in the relay's memory       ▲        │
@@ -39,6 +39,9 @@
 //   - An operator skips or replays a head whose retry is not due: the line goes on at once. Otherwise the handler may be
 //     running, and the line waits for its outcome. A new relay does not know of that handler.
 //   - A repair or a refill reopens handled rows: they have the lowest places, and become the head in turn.
+//   - A written event commits before the copy of an earlier published one is made: the trigger keep_commit_order makes it
+//     held, and its line rests. Once the copy is there, the two change places; see [PlaceBehindCopies].
+//   - A debounced event waits when a later one commits: that trigger moves it ahead of the later one.
 //   - A consumer becomes ordered: its messages lack the relay's mark, and return to their rows. Its exhausted events hold
 //     nothing until they are replayed.
 //   - A consumer becomes unordered: its held rows are released.

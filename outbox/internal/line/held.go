@@ -16,7 +16,7 @@ with recursive lines (consumer, aggregate_type, aggregate_id, hash, n) as (
 	union all
 	select next.*, r.n + 1 from lines r, lateral (` + nextHeldLine + `) next where r.n < $3
 )
-select r.consumer, r.aggregate_type, r.aggregate_id, r.hash, (select p.tracked_status = 'held' ` + trackedInLineOfR + inPlaceOrder + ` limit 1) is true
+select r.consumer, r.aggregate_type, r.aggregate_id, r.hash, (select p.tracked_status = 'held' and p.after_published is null ` + trackedInLineOfR + inPlaceOrder + ` limit 1) is true
 from lines r where r.n > 0`
 
 // CountHeld counts all held rows.
@@ -44,11 +44,13 @@ const SelectHeads = `select r.seq, coalesce(` + headOfR + `, '') from {{schema}}
 	where r.seq = any($1::bigint[]) and r.tracked_status is not distinct from 'held'`
 
 // SelectAggregates lists up to $2 held aggregates of the consumers $1, or of all consumers if $1 is empty, the oldest
-// first: consumer, aggregate type and id, head, held events, the age of the oldest in seconds, and whether the head is
-// still on its way. It reads at most 100,000 rows.
+// first: consumer, aggregate type and id, head, held events, the age of the oldest in seconds, whether the head is still
+// on its way, and for how many seconds events have waited behind its failure. It reads at most 100,000 rows.
 const SelectAggregates = `
 select r.consumer, r.aggregate_type, r.aggregate_id, coalesce(head.id, ''), r.events, extract(epoch from now() - r.since)::float8,
-	coalesce((select h.status <> 'failed' or h.next_retry_at is not null from {{schema}}.outbox h where h.id = head.id::uuid), false)
+	coalesce((select h.status <> 'failed' or h.next_retry_at is not null from {{schema}}.outbox h where h.id = head.id::uuid), false),
+	coalesce((select extract(epoch from now() - greatest(f.first_failed_at, r.since))::float8 from {{schema}}.failure f
+		where f.seq = (select seq from {{schema}}.outbox h where h.id = head.id::uuid)), 0)
 from (
 	select consumer, aggregate_type, aggregate_id, min(seq) as seq, count(*) as events, min(created_at) as since
 	from (

@@ -18,7 +18,7 @@ const mayBeHeld = `case when o.tracked_status is distinct from 'held'
 // locked.
 const Hold = `
 with held as (
-	update {{schema}}.outbox o set status = 'pending', tracked_status = 'held', next_retry_at = null, updated_at = now()
+	update {{schema}}.outbox o set status = 'pending', tracked_status = 'held', next_retry_at = null, after_published = null, updated_at = now()
 	where o.seq = any(array(select o.seq from {{schema}}.outbox o where o.seq = any($1::bigint[]) and ` + mayBeHeld + ` for update skip locked))
 	returning o.seq
 )
@@ -59,7 +59,7 @@ func QueueReturned(batch *pgx.Batch, schema store.Schema, returned []*wire.Outco
 // Release makes up to $2 held rows of the unordered consumer $1 wait for a publish. They become replays, because the relay
 // looks only for those pending rows that it has passed over itself.
 const Release = `
-update {{schema}}.outbox o set updated_at = now(), tracked_status = case when o.published_at is null then 'replay' else 'redeliver' end
+update {{schema}}.outbox o set updated_at = now(), after_published = null, tracked_status = case when o.published_at is null then 'replay' else 'redeliver' end
 where o.seq = any(array(
 	select o.seq from {{schema}}.outbox o where o.tracked_status = any(array['held']) and o.tracked_status is not null and o.consumer = any(array[$1::text])
 	order by o.tracked_status, o.consumer, o.seq limit $2 for update skip locked))`

@@ -21,7 +21,7 @@ type Probe struct {
 // A Row is an unsettled row of a line.
 type Row struct {
 	Seq, Place int64
-	Rests      bool // it cannot be sent now: it has a message, is exhausted, or is not due
+	Rests      bool // it cannot be sent now: it has a message, is exhausted, is not due, or waits for a copy
 }
 
 // No row below the watermark $7 is untracked. So the search for untracked rows is short, and empty for most lines.
@@ -31,7 +31,8 @@ from unnest($1::text[], $2::text[], $3::text[], $4::bigint[], $5::int[], $6::big
 	with ordinality as r (consumer, aggregate_type, aggregate_id, first, size, unknown, n), lateral (
 	with tracked as materialized (
 		select p.seq, ` + placeOfP + ` as place,
-			not (p.status = 'pending' or p.tracked_status in ('retry', 'republish', 'redeliver')) or (p.next_retry_at > now()) is true as rests
+			not (p.status = 'pending' or p.tracked_status in ('retry', 'republish', 'redeliver')) or (p.next_retry_at > now()) is true
+				or p.tracked_status = 'held' and p.after_published is not null as rests
 		` + trackedInLineOfR + ` and ` + placeOfP + ` >= r.first` + inPlaceOrder + ` limit r.size
 	)
 	select * from tracked

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/line"
 )
 
@@ -37,6 +38,8 @@ type lines struct {
 	news    lineNews
 	holding map[string]bool // the consumers that may have held rows
 	heldAt  time.Time       // when rows last became held
+
+	wakeCopies retry.Signal
 }
 
 // A lineState is a line that has a message in flight, or rows to send.
@@ -105,7 +108,7 @@ func newLines(r *reader, ordered []string, streamLast uint64) *lines {
 	l := &lines{
 		reader: r, all: map[line.Key]*lineState{}, unfinished: map[*lineState]bool{}, consumers: map[string]*lineConsumer{}, ordered: map[string]bool{},
 		flights: map[string]*flight{}, carried: map[string]*carriedRow{}, holding: map[string]bool{},
-		markedEarly: r.highestMarked.Load(), streamEarly: streamLast, heldAt: time.Now(),
+		markedEarly: r.highestMarked.Load(), streamEarly: streamLast, heldAt: time.Now(), wakeCopies: retry.NewSignal(),
 	}
 	r.stats.held.Store(0)
 	for _, consumer := range ordered {

@@ -353,6 +353,7 @@ func (l *lines) sendable(p *plan, loaded map[int64]*item, unreadFrom int64) (ite
 		case it == nil, !it.publishable && (it.tracked == "" || it.tracked == store.StatusSkipped), it.line() != ln.key:
 			l.dequeue(ln, row.Seq)
 		case it.publishable && it.due:
+			it.event.Sequence = min(it.event.Sequence, row.Place) // a copy may have moved forward since it was read
 			items = append(items, it)
 		case len(items) == 0:
 			l.noteOutside(it)

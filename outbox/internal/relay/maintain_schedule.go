@@ -186,6 +186,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool, only []string) (m due
 	// Planner statistics of a queue table are often stale, so forbid full scans.
 	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
 		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + readcommitted.DurableCommitSQL)
+	batch.Queue(`select set_config('jetmesh.due', 'on', true)`) // a due event releases no debounced one
 	if only != nil {
 		batch.Queue(`select set_config('jetmesh.only', $1, true)`, strings.Join(only, ","))
 	}

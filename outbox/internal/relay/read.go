@@ -254,6 +254,9 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 			r.lines.doubt(it.event.Consumer)
 		}
 		isHeld := it.tracked == store.TrackHeld && !(it.waitedItsTurn && r.routes.inOrder(it.event.Consumer))
+		if isHeld {
+			r.lines.noteHeld()
+		}
 		if !it.publishable || isHeld || mayWait && !it.due || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {
 			continue
 		}

@@ -83,8 +83,9 @@ create table {{schema}}.outbox (
     wait_kind       text, -- why the event waits for another run; see eventstate.Wait
     wait_after      integer[], -- the generation and attempt for which that holds
     shares_payload  boolean, -- true: the log has this copy's payload
-    place           bigint, -- of an edited event in its line; null: its seq
-    passed_in       integer -- the generation in which it was exhausted before its subscriber became ordered, and so holds nothing
+    place           bigint, -- in its line; null: its seq
+    passed_in       integer, -- the generation in which it was exhausted before its subscriber became ordered, and so holds nothing
+    after_published bigint -- it waits for the copies of its aggregate's events below this seq of the log
 ) with (
     -- Vacuum by what changes, not by what the table has gathered: at the default of 20 % a
     -- table of ten million rows is left alone until two million are dead.
@@ -119,6 +120,7 @@ create index outbox_line on {{schema}}.outbox
     (hashtextextended(aggregate_id, hashtextextended(aggregate_type, hashtextextended(consumer, 0))), coalesce(place, seq)) where tracked_status <> 'skipped';
 create index outbox_held on {{schema}}.outbox
     (consumer, hashtextextended(aggregate_id, hashtextextended(aggregate_type, hashtextextended(consumer, 0)))) where tracked_status = 'held';
+create index outbox_after_published on {{schema}}.outbox (aggregate_id, after_published) where after_published is not null;
 -- Migrate builds these after the migrations, without blocking writers.
 create index outbox_kind on {{schema}}.outbox (consumer, event_type, aggregate_type, created_at, seq);
 create index outbox_created on {{schema}}.outbox (created_at, seq);
@@ -300,6 +302,7 @@ create index scheduled_blocked on {{schema}}.scheduled (blocked_by, retry_at, wr
 -- Every trace looks for scheduled events by their trace id.
 create index scheduled_trace on {{schema}}.scheduled (trace_id);
 create unique index scheduled_debounce on {{schema}}.scheduled (debounce_key, event_type, consumer) where debounce_key is not null;
+create index scheduled_debounced on {{schema}}.scheduled (aggregate_id, aggregate_type) where debounce_until is not null;
 create index scheduled_debounce_former on {{schema}}.scheduled (debounce_former_key) where debounce_former_key is not null;
 
 -- The console's charts. Admin servers write both tables, and purge them after 7 days.
@@ -373,6 +376,7 @@ create unique index topic_scheduled_key on {{schema}}.topic_scheduled (idempoten
 create index topic_scheduled_aggregate on {{schema}}.topic_scheduled (aggregate_id);
 create index topic_scheduled_trace on {{schema}}.topic_scheduled (trace_id);
 create unique index topic_scheduled_debounce on {{schema}}.topic_scheduled (debounce_key, event_type) where debounce_key is not null;
+create index topic_scheduled_debounced on {{schema}}.topic_scheduled (aggregate_id, aggregate_type) where debounce_until is not null;
 create index topic_scheduled_debounce_former on {{schema}}.topic_scheduled (debounce_former_key) where debounce_former_key is not null;
 
 -- One row for each event type that was published here, or that has a retention of its own.
@@ -401,6 +405,13 @@ create table {{schema}}.topic_subscriber (
     place       bigint not null default 0, -- events of this type up to this position need no more copy
     marks       jsonb, -- its rebuilds, edits and declared retentions; the same in all rows of a consumer
     known_since timestamptz, -- when a running relay learned of the subscriber; null if unknown
+    -- The type's history would follow newer events of its aggregates, and waits for an operator: it lies after this position, and
+    -- before this time.
+    withheld_after bigint,
+    withheld_until timestamptz,
+    -- The positions between these two were copied while the history was withheld.
+    copied_after   bigint,
+    copied_until   bigint,
     primary key (consumer, event_type)
 ) with (fillfactor = 20);
 create index topic_subscriber_type on {{schema}}.topic_subscriber (event_type);

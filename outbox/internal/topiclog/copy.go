@@ -87,7 +87,7 @@ from (
 		coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
 	from {{schema}}.topic_subscriber s left join lateral (
 		select id, ctid as tid, idempotency_key, aggregate_type, aggregate_id, headers, position, octet_length(payload) as size,
-			` + isWanted + ` as wanted
+			` + isWanted + ` and (e.position > s.copied_after and e.position <= s.copied_until) is not true as wanted
 		from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place order by e.position limit c.events) e on true
 	where s.consumer = c.consumer and not s.removed
 	order by position limit c.events

@@ -54,6 +54,9 @@
 // merges the changed ones into table topic_subscriber. If NATS has lost a registration, the loop restores it from the
 // table. The loop also stores the outbox's report in NATS, and purges the log.
 //
+// A type that an ordered subscriber adds may have a history that would follow newer events of the same aggregates. Its
+// place then starts at the head, and the history is kept until an operator decides; see [Log.findMisordered].
+//
 // # Rebuilds
 //
 // A rebuild delivers a subscriber's events again under a higher run number. The new run resets the subscriber's places

@@ -104,7 +104,7 @@ with gone as (
 	delete from {{schema}}.topic_event where id = any(array(
 		select id from (
 			select id, numbered_at from {{schema}}.topic_event where event_type = $2 and position <= (
-				select coalesce(min(place), 9223372036854775807) from {{schema}}.topic_subscriber where event_type = $2 and not removed)
+				select coalesce(min(coalesce(withheld_after, place)), 9223372036854775807) from {{schema}}.topic_subscriber where event_type = $2 and not removed)
 			order by position limit $3::int) e
 		where numbered_at < (select ` + meshTime("now()", 4) + ` - ` + purgedAfter(5) + `
 			from {{schema}}.topic t, lateral (select ` + retentionOf + ` offset 0) r (kept) where t.event_type = $2)))

@@ -213,7 +213,7 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 	progress = map[string]subscribers.Progress{}
 	lagging = []string{}
 	for consumer, s := range l.all {
-		p := subscribers.Progress{Run: s.endedRun, Loss: s.loss}
+		p := subscribers.Progress{Run: s.endedRun, Loss: s.loss, Withheld: s.withheld}
 		if l.backlog[consumer] != nil {
 			lagging = append(lagging, consumer)
 		}
@@ -228,7 +228,7 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		case s.failures > 0:
 			p.Stopped = subscribers.StoppedFailing
 		}
-		if p.Run > 0 || p.Stopped != "" || p.Loss.Survey != "" {
+		if p.Run > 0 || p.Stopped != "" || p.Loss.Survey != "" || len(p.Withheld) > 0 {
 			progress[consumer] = p
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // its fields.
 type subscriber struct {
 	subscribers.Subscriber
-	places map[string]int64 // by event type: the subscriber's place; removed types have no entry
+	places   map[string]int64     // by event type: the subscriber's place; removed types have no entry
+	withheld map[string]time.Time // see [subscribers.Progress]; never modified after a load
 
 	endedRun int                // the latest run for which all superseded copies are known to be settled
 	survey   subscribers.Survey // the latest request to count the events that a rebuild would lose
@@ -72,7 +73,7 @@ on conflict (event_type) do update set published = excluded.published, last_posi
 
 const (
 	selectHeads       = `select event_type, last_position, coalesce(last_at, 'epoch') from {{schema}}.topic`
-	selectSubscribers = `select consumer, event_type, start_at, removed, changed_at, run, place, marks from {{schema}}.topic_subscriber`
+	selectSubscribers = `select consumer, event_type, start_at, removed, changed_at, run, place, marks, withheld_until from {{schema}}.topic_subscriber`
 )
 
 // ensureLoaded reloads the state from the tables, unless the state in memory is believed to be current.
@@ -93,19 +94,20 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 	}
 	if len(changes) > 0 {
 		batch.Queue(l.Schema.SQL(storeChanges), toJSON(changes), l.registrations.synced.Load())
+		batch.Queue(l.Schema.SQL(withholdHistories), toJSON(changes))
 	}
 	if len(marked) > 0 {
 		batch.Queue(l.Schema.SQL(storeMarks), toJSON(marked))
 	}
 	var (
-		heads, all          = map[string]int64{}, map[string]*subscriber{}
-		head, position      int64
-		headTime, at        time.Time
-		consumer, eventType string
-		start, changedAt    *time.Time
-		removed             bool
-		run                 int
-		marks               []byte
+		heads, all                 = map[string]int64{}, map[string]*subscriber{}
+		head, position             int64
+		headTime, at               time.Time
+		consumer, eventType        string
+		start, changedAt, withheld *time.Time
+		removed                    bool
+		run                        int
+		marks                      []byte
 	)
 	l.queue(batch, selectHeads, nil, []any{&eventType, &position, &at}, func() {
 		heads[eventType] = position
@@ -114,10 +116,10 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 			headTime = at
 		}
 	})
-	l.queue(batch, selectSubscribers, nil, []any{&consumer, &eventType, &start, &removed, &changedAt, &run, &position, &marks}, func() {
+	l.queue(batch, selectSubscribers, nil, []any{&consumer, &eventType, &start, &removed, &changedAt, &run, &position, &marks, &withheld}, func() {
 		s := all[consumer]
 		if s == nil {
-			s = &subscriber{Subscriber: subscribers.Subscriber{Consumer: consumer}, places: map[string]int64{}}
+			s = &subscriber{Subscriber: subscribers.Subscriber{Consumer: consumer}, places: map[string]int64{}, withheld: map[string]time.Time{}}
 			all[consumer] = s
 		}
 		s.Set(eventType, subscribers.Topic{Start: orZero(start), Removed: removed, ChangedAt: orZero(changedAt)})
@@ -130,6 +132,9 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 		head = max(head, position)
 		if !removed {
 			s.places[eventType] = position
+		}
+		if withheld != nil {
+			s.withheld[eventType] = withheld.UTC()
 		}
 	})
 	if err := l.commit(ctx, batch); err != nil {
@@ -156,7 +161,9 @@ func (l *Log) setSubscribers(all map[string]*subscriber) {
 	l.backlog = map[string]*subscriber{}
 	for consumer, s := range all {
 		if known := l.all[consumer]; known != nil {
-			known.Subscriber, known.places = s.Subscriber, s.places
+			known.Subscriber = s.Subscriber
+			known.places = s.places
+			known.withheld = s.withheld
 			s = known
 			all[consumer] = known
 		}

@@ -111,6 +111,9 @@ func (l *Log) sync(ctx context.Context) error {
 			lacking = append(lacking, ours.Consumer)
 		}
 	}
+	if err := l.findMisordered(ctx, changes); err != nil {
+		return err
+	}
 	if len(changes)+len(marked) > 0 {
 		if err := l.load(ctx, changes, marked); err != nil {
 			return err
@@ -157,6 +160,9 @@ type change struct {
 	Removed   bool      `json:"removed"`
 	ChangedAt time.Time `json:"changed_at,omitzero"`
 	Run       int       `json:"run"`
+	Withholds bool      `json:"withholds"`
+
+	inOrder bool // it adds a type, whose history must not follow newer events
 }
 
 // changesOf returns the rows of table topic_subscriber that change when theirs, the registration in NATS, is merged
@@ -171,7 +177,10 @@ func changesOf(ours, theirs subscribers.Subscriber) (changes []change) {
 		before, known := ours.Topics[eventType]
 		same := known && before.Start.Equal(t.Start) && before.ChangedAt.Equal(t.ChangedAt) && before.Removed == t.Removed
 		if !same || merged.Run != ours.Run {
-			changes = append(changes, change{merged.Consumer, eventType, t.Start, t.Removed, t.ChangedAt, merged.Run})
+			adds := (!known || before.Removed) && !t.Removed && merged.Run == ours.Run
+			changes = append(changes, change{
+				Consumer: merged.Consumer, Type: eventType, Start: t.Start, Removed: t.Removed, ChangedAt: t.ChangedAt, Run: merged.Run, inOrder: adds && t.InOrder,
+			})
 		}
 	}
 	return changes
@@ -185,10 +194,13 @@ func toJSON(v any) string {
 // storeChanges stores the changes in $1, and sets each changed row's place to the last position before its start time.
 // No index covers numbered_at, but it never decreases as position rises, so a binary search finds that position.
 //
+// A change that only keeps or raises the start moves no place back. It does end a withholding: with the same start the
+// history is copied after all, and with a later one it is left out.
+//
 // $2 is false in a session's first sync. known_since then stays null, because those subscribers may have registered
 // long before the relay saw them.
 const storeChanges = `
-insert into {{schema}}.topic_subscriber (consumer, event_type, start_at, removed, changed_at, run, known_since, place)
+insert into {{schema}}.topic_subscriber as s (consumer, event_type, start_at, removed, changed_at, run, known_since, place)
 select c.*, case when $2::boolean then now() end, case when c.start_at is null then 0 else (
 	with recursive search (low, high) as (
 		select 0::bigint, coalesce((select last_position from {{schema}}.topic t where t.event_type = c.event_type), 0)
@@ -202,7 +214,13 @@ select c.*, case when $2::boolean then now() end, case when c.start_at is null t
 	select max(low) from search) end
 from json_to_recordset($1::text::json) c (consumer text, event_type text, start_at timestamptz, removed boolean, changed_at timestamptz, run integer)
 on conflict (consumer, event_type) do update
-set start_at = excluded.start_at, removed = excluded.removed, changed_at = excluded.changed_at, run = excluded.run, place = excluded.place`
+set start_at = excluded.start_at, removed = excluded.removed, changed_at = excluded.changed_at, run = excluded.run,
+	withheld_after = null, withheld_until = null, (place, copied_after, copied_until) = (
+	select case when not goes_on then excluded.place when accepts then s.withheld_after else greatest(s.place, excluded.place) end,
+		case when goes_on then s.copied_after end, case when accepts then s.place when goes_on then s.copied_until end
+	from (select (s.run, s.removed, excluded.removed) = (excluded.run, false, false)
+			and coalesce(excluded.start_at, '-infinity') >= coalesce(s.start_at, '-infinity') as goes_on) g,
+		lateral (select goes_on and s.withheld_after is not null and s.start_at is not distinct from excluded.start_at as accepts) a)`
 
 // storeMarks stores the marks in $1, by consumer. It moves no place.
 const storeMarks = `

@@ -4,46 +4,46 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/rs/zerolog"
-
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-//test:slow
-func TestTopicAddedToAnOrderedSubscriberIsNamedBeforeAndAfterTheDeploy(t *testing.T) {
+func TestHistoryThatWouldFollowNewerEventsIsWithheldUntilAnOperatorDecides(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartRoles(t)
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin)))
 	roles.As(o.Env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
 	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
 	setVariable(t, "JETMESH_NATS_URL", roles.URL(mesh.RoleAdmin))
-	var log logtest.Log
 	services := roles.As(o.Env, mesh.RoleHandler)
-	services.Log = zerolog.New(&log)
 	subscriber := func(name, eventType string, from mesh.From) mesh.Subscription {
 		s := mesh.Handle(mesh.Topic[struct{}]{Type: eventType}.Subscriber(name, from), func(context.Context, mesh.Delivery[struct{}]) error { return nil })
 		s.Unordered = name == "unordered"
 		return s
 	}
 	var first []mesh.Subscription
-	for _, name := range []string{"view", "from-now", "unordered", "unrelated", "by-operator"} {
+	for _, name := range []string{"view", "from-now", "unordered", "unrelated", "by-operator", "accepting"} {
 		first = append(first, subscriber(name, "order.cancelled", mesh.FromOldest))
 	}
 	_, stop := services.Handle(first...)
 	must(o.Pool.Exec(t.Context(), `select mesh.publish('invoice.sent', 'invoice', 'O-1', '{}')`))(t)
-	o.publishOrder("order.moved")
-	o.publishOrder("order.cancelled")
+	publish := func(eventType, order string) {
+		must(o.Pool.Exec(t.Context(), `select mesh.publish($1, 'order', $2, '{}')`, eventType, order))(t)
+	}
+	publish("order.noted", "O-2")
+	publish("order.moved", "O-1")
+	publish("order.cancelled", "O-1")
+	publish("order.noted", "O-1")
 	o.AwaitCount(outbox.StatusDispatched, len(first))
 	m := o.admin.Service.Mesh
 	meshtest.Await(t, "the relay's report", func() bool {
@@ -74,9 +74,14 @@ func TestTopicAddedToAnOrderedSubscriberIsNamedBeforeAndAfterTheDeploy(t *testin
 	}
 
 	stop()
+	for _, name := range []string{"accepting", "by-operator"} {
+		added = append(added, mesh.Handle(mesh.RawRoute(name, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	}
+	added = append(added, subscriber("unrelated", "order.noted", mesh.FromOldest)) // no event of its aggregates is newer
 	services.Handle(append(first, added...)...)
-	meshtest.Await(t, "the warning", func() bool { return log.Has("view", "gets a new type's history after newer events") })
-	o.expect(exitOK, "Warning: it is ordered", "", "topics subscribe by-operator order.moved --from oldest")
+	for _, name := range []string{"accepting", "by-operator"} {
+		o.expect(exitOK, "Warning: it is ordered", "", "topics subscribe "+name+" order.moved --from oldest")
+	}
 	named := func() (consumers []string) {
 		_, out, _ := runCommand(t, "overview", "-o", "json")
 		for _, c := range documents[client.Overview](t, out)[0].Causes {
@@ -87,12 +92,35 @@ func TestTopicAddedToAnOrderedSubscriberIsNamedBeforeAndAfterTheDeploy(t *testin
 		slices.Sort(consumers)
 		return consumers
 	}
-	meshtest.Await(t, "the overview to name both", func() bool { return slices.Contains(named(), "by-operator") })
-	if got := named(); !slices.Equal(got, []string{"by-operator", "view"}) {
-		t.Errorf("the overview names %q", got)
+	withheld := []string{"accepting", "by-operator", "view"}
+	meshtest.Await(t, "the overview to name the three", func() bool { return slices.Equal(named(), withheld) })
+	o.await("the history of order.moved is withheld", "doctor")
+	awaitCopies := func(consumer, eventType string, want int) {
+		t.Helper()
+		meshtest.Await(t, fmt.Sprint(want, " handled events for ", consumer), func() (done bool) {
+			const query = `select count(*) = $3 from mesh.outbox where (consumer, event_type, status) = ($1, $2, 'dispatched')`
+			return o.Pool.QueryRow(t.Context(), query, consumer, eventType, want).Scan(&done) == nil && done
+		})
 	}
-	o.await("got the history of order.moved", "doctor")
+	awaitCopies("unrelated", "order.noted", 2)
+	publish("order.moved", "O-3")
+	awaitCopies("unordered", "order.moved", 2)
+	for _, name := range withheld {
+		awaitCopies(name, "order.moved", 1)
+	}
+	must(o.Pool.Exec(t.Context(), `delete from mesh.outbox where consumer = 'accepting'`))(t) // as a purge does
 
 	o.expect(exitOK, "", "", "topics rebuild view --from oldest --yes --force")
-	meshtest.Await(t, "the rebuild to end the warning", func() bool { return !slices.Contains(named(), "view") })
+	o.expect(exitOK, "subscribes to", "", "topics subscribe by-operator order.moved --from now")
+	o.expect(exitOK, "subscribes to", "", "topics subscribe accepting order.moved --from oldest --any-order")
+	meshtest.Await(t, "the end of the alerts", func() bool { return len(named()) == 0 })
+	publish("order.moved", "O-4")
+	for name, want := range map[string]string{"view": "O-3 O-1 O-3 O-4", "by-operator": "O-3 O-4", "accepting": "O-1 O-4"} {
+		awaitCopies(name, "order.moved", len(strings.Fields(want)))
+		var got string
+		const query = `select string_agg(aggregate_id, ' ' order by seq) from mesh.outbox where consumer = $1 and event_type = 'order.moved'`
+		if err := o.Pool.QueryRow(t.Context(), query, name).Scan(&got); err != nil || got != want {
+			t.Errorf("%s has got %s (%v), want %s", name, got, err, want)
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
 // printPlan is `jetmesh setup --dry-run`.
@@ -43,6 +44,9 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 		say(c.out, "Store:   would convert %s.", quantity.Phrase(unconverted.Taps, "tap or webhook router", "taps or webhook routers"))
 	}
 	if needsStop {
+		if err := c.planOrder(ctx, m); err != nil {
+			return err
+		}
 		state, err := outbox.Schema(c.s.Schema).State(ctx, c.conn)
 		if err != nil {
 			return err
@@ -62,6 +66,16 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 		say(c.out, "Nothing was changed.")
 	}
 	return nil
+}
+
+// planOrder lists the subscribers that become ordered.
+func (c *setupCall) planOrder(ctx context.Context, m *mesh.Mesh) error {
+	names, err := meshaccess.Engine(m).Registry.Unordered(ctx)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == command.BridgeConsumer })
+	if len(names) > 0 {
+		say(c.out, "Order:   these subscribers become ordered, unless their code says Unordered or is a webhook handler: %s.", strings.Join(names, ", "))
+	}
+	return err
 }
 
 // planTables reports whether an existing schema gets a migration that its programs cannot work with.

@@ -110,6 +110,7 @@ func purgeWarnings(purged []topics.Purge) (lines []string) {
 func newTopicsSubscribe(s *settings.Settings) *cobra.Command {
 	var c topicChange
 	var fromText string
+	var anyOrder bool
 	cmd := &cobra.Command{Use: "subscribe SUBSCRIBER TYPE --from oldest|now|TIME", Short: "Add a subscriber to a published event type", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Add a subscriber to a published event type, in every outbox of the mesh.
 
@@ -118,7 +119,10 @@ subscriber that was unsubscribed. Deploy the handler for the type first. If it a
 nothing changes: jetmesh topics rebuild delivers events again. A tap cannot subscribe.
 
 A subscriber that was unsubscribed handles the events from --from again, unless their copies or
-inbox notes are still kept. To avoid that, start near the time at which it was unsubscribed.`,
+inbox notes are still kept. To avoid that, start near the time at which it was unsubscribed.
+
+A history that would follow newer events of the same aggregates is withheld. Then --from now
+gives it up, and --any-order delivers it.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := parseFromFlag(fromText)
 			if err != nil {
@@ -127,7 +131,11 @@ inbox notes are still kept. To avoid that, start near the time at which it was u
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
 				var done topics.Subscribed
 				err := audited(ctx, cmd, op.Mesh, client.AuditEntry{Action: "subscribeToTopic", Target: args[0], TargetName: args[1]}, func() (err error) {
-					done, err = op.Subscribe(ctx, args[0], args[1], from)
+					subscribe := op.Subscribe
+					if anyOrder {
+						subscribe = op.SubscribeInAnyOrder
+					}
+					done, err = subscribe(ctx, args[0], args[1], from)
 					return err
 				})
 				if err != nil {
@@ -138,6 +146,8 @@ inbox notes are still kept. To avoid that, start near the time at which it was u
 		}}
 	c.register(cmd)
 	addFromFlag(cmd, &fromText)
+	cmd.Flags().BoolVar(&anyOrder, "any-order", false, "deliver the type's history even after newer events")
+	settings.CommandLineOnly(cmd, "any-order")
 	return cmd
 }
 
@@ -160,8 +170,8 @@ func subscribedLines(w io.Writer, done topics.Subscribed) []string {
 			"It also does if a rebuild has left them out.", operate.Time(done.RepeatsUntil)))
 	}
 	if done.LateHistory {
-		lines = append(lines, fmt.Sprintf("Warning: it is ordered, but gets this history after newer events of its other types. "+
-			"Unless its handlers are right in any order, run `jetmesh topics rebuild %s --from oldest --reset`.", done.Consumer))
+		lines = append(lines, fmt.Sprintf("Warning: it is ordered, so this history is withheld if it would follow newer events of the same aggregates. "+
+			"Then run `jetmesh topics rebuild %s --from oldest --reset`.", done.Consumer))
 	}
 	return append(lines, purgeWarnings(done.Purged)...)
 }

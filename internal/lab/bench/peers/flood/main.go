@@ -45,7 +45,7 @@ var scenarios = slices.Concat([]scenario{
 	{Name: "published", Title: "`Publish`", published: true},
 	{Name: "outboxes", Title: "Two outboxes", twoOutboxes: true},
 	{Name: "batches", Title: "`HandleBatch`", batches: true},
-	{Name: "ordered", Title: "`Ordered`", ordered: true},
+	{Name: "ordered", Title: "Ordered", ordered: true},
 	{Name: "hundred", Title: "100 tenants", tenants: 100},
 	{Name: "many", Title: "10,000 tenants", tenants: 10_000},
 	{Name: "webhooks", Title: "Webhooks", webhooks: true},
@@ -54,9 +54,9 @@ var scenarios = slices.Concat([]scenario{
 func hangingScenarios() (list []scenario) {
 	for _, kind := range []scenario{
 		{},
-		{Name: "-ordered", Title: ", `Ordered`", ordered: true},
+		{Name: "-ordered", Title: ", ordered", ordered: true},
 		{Name: "-tx", Title: ", transactional", transactional: true},
-		{Name: "-ordered-tx", Title: ", `Ordered`, transactional", ordered: true, transactional: true},
+		{Name: "-ordered-tx", Title: ", ordered, transactional", ordered: true, transactional: true},
 	} {
 		for _, s := range []scenario{
 			{Name: "hang", Title: "One tenant, 100 events", hanging: 1, hangingEvents: 100},

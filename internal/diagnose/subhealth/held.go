@@ -1,0 +1,60 @@
+package subhealth
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/text/quantity"
+	"jetmesh/outbox"
+)
+
+const (
+	heldAfter = 5 * time.Minute // how long events may wait behind a failed or postponed one before that needs a person
+	maxHeld   = 200             // aggregates that Read looks at
+)
+
+// HeldRemedy says how to free the events of a subscription that wait behind one event.
+func HeldRemedy(subscription, head string) string {
+	return fmt.Sprintf("fix the cause that `jetmesh events show %s` has, then replay or skip that event. "+
+		"Only if the events are independent jobs, run `jetmesh subs set %s --unordered`, and set Unordered in the code", head, subscription)
+}
+
+func readHeld(ctx context.Context, from Sources) ([]outbox.HeldAggregate, error) {
+	if from.DB == nil {
+		return nil, nil
+	}
+	held, err := from.Schema.HeldAggregates(ctx, from.DB, maxHeld)
+	if isMissingOrDenied(err) {
+		return nil, nil
+	}
+	return held, err
+}
+
+// held names the event behind which others have waited longest.
+func (s *subject) held() {
+	if s.sub.Durable == nil || s.waitsOnPurpose() {
+		return
+	}
+	var worst outbox.HeldAggregate
+	others := -1
+	for _, h := range s.Held {
+		if h.Blocked >= heldAfter && slices.Contains(s.sub.Consumers, h.Consumer) {
+			others++
+			if h.Blocked > worst.Blocked {
+				worst = h
+			}
+		}
+	}
+	if others < 0 {
+		return
+	}
+	evidence := fmt.Sprintf("has kept %s waiting for %s behind event %s", quantity.Of(worst.Events, "event"), minutes(worst.Blocked), worst.Head)
+	if others > 0 {
+		evidence += "; the same goes for " + quantity.Of(others, "other aggregate")
+	}
+	s.add(Condition{
+		State: Blocked, Level: Attention, Since: s.Now.Add(-worst.Blocked).Truncate(time.Second), Head: &worst, Evidence: evidence, Remedy: HeldRemedy(s.sub.Name, worst.Head),
+	})
+}

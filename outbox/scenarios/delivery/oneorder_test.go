@@ -1,0 +1,197 @@
+//go:build full
+
+package delivery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/testkit/fixture"
+)
+
+var repriced = mesh.Topic[int]{Type: "product.repriced", AggregateType: "product"}
+
+// A priceList is a subscriber with no option, which notes each product's prices as it gets them.
+type priceList struct {
+	*meshtest.Env
+	t *testing.T
+
+	mu      sync.Mutex
+	handled map[string][]int
+	fails   func(attempt, price int) bool
+}
+
+// startPriceList returns once the relay knows the subscriber, and has stopped again.
+func startPriceList(t *testing.T, change ...func(*mesh.Subscription)) *priceList {
+	l := &priceList{Env: meshtest.New(t), t: t, handled: map[string][]int{}}
+	note := func(_ context.Context, d mesh.Delivery[int]) error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.fails != nil && l.fails(d.Attempt, d.Data) {
+			return mesh.RetryAfter(5*time.Millisecond, errors.New("try again"))
+		}
+		l.handled[d.AggregateID] = append(l.handled[d.AggregateID], d.Data)
+		return nil
+	}
+	sub := mesh.Handle(priced.Subscriber("prices", mesh.FromOldest), note)
+	for _, set := range change {
+		set(&sub)
+	}
+	m, _ := l.Handle(sub, mesh.Handle(repriced.Subscriber("prices", mesh.FromOldest), note))
+	fixture.RequireNoError(t, m.WaitStarted(t.Context()))
+	_, stop := l.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to know the subscriber", func() bool {
+		return fixture.Scan[bool](t, l.Env, `select (select count(*) = 2 from mesh.topic_subscriber) and ('prices' = any(ordered_consumers)) <> $1 from mesh.meta`, sub.Unordered)
+	})
+	stop()
+	return l
+}
+
+// add adds a product's event: w is written and p published, and W and P are the same through SQL. d and e are debounced
+// events of another type, written and published.
+func (l *priceList) add(ctx context.Context, tx pgx.Tx, kind rune, product string, price int) (err error) {
+	debounced := repriced.New(product, price)
+	debounced.Debounce.Quiet = time.Hour
+	switch kind {
+	case 'd':
+		debounced.Consumer = "prices"
+		_, err = outbox.New(nil).Write(ctx, tx, debounced)
+	case 'e':
+		_, err = outbox.New(nil).Publish(ctx, tx, debounced)
+	default:
+		err = priceWriters[map[rune]string{'w': "Write", 'p': "Publish", 'W': "write in SQL", 'P': "publish in SQL"}[kind]].add(ctx, tx, product, price)
+	}
+	return err
+}
+
+// commit runs a transaction for each word of the script, and numbers the events from 1.
+func (l *priceList) commit(level pgx.TxIsoLevel, product, script string) (prices []int) {
+	for word := range strings.FieldsSeq(script) {
+		fixture.RequireNoError(l.t, pgx.BeginTxFunc(l.t.Context(), l.Pool, pgx.TxOptions{IsoLevel: level}, func(tx pgx.Tx) (err error) {
+			for _, kind := range word {
+				prices = append(prices, len(prices)+1)
+				err = errors.Join(err, l.add(l.t.Context(), tx, kind, product, len(prices)))
+			}
+			return err
+		}))
+	}
+	return prices
+}
+
+func (l *priceList) expect(want map[string][]int) {
+	l.t.Helper()
+	total := 0
+	for _, prices := range want {
+		total += len(prices)
+	}
+	l.AwaitCount(outbox.StatusDispatched, total)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for product, prices := range want {
+		if !slices.Equal(l.handled[product], prices) {
+			l.t.Errorf("%s: handled %v, want %v", product, l.handled[product], prices)
+		}
+	}
+}
+
+var isolationLevels = []pgx.TxIsoLevel{pgx.ReadCommitted, pgx.RepeatableRead, pgx.Serializable}
+
+func TestWrittenPublishedAndDebouncedEventsHaveOneOrder(t *testing.T) {
+	t.Parallel()
+	l := startPriceList(t)
+	want := map[string][]int{}
+	for _, level := range isolationLevels {
+		for _, script := range []string{
+			"p w", "w p", "pw", "wp", "P W", "PW", "WP", "p w p w", "pwpw", "wpwp", "ppwwppww", "p wp pw w p",
+			"d w", "d p", "e w", "e p", "dw", "dp", "ew", "ep", "d W", "e P", "p d w", "w e p", "p d p", "w e w", "d wpw", "e pwp",
+		} {
+			product := fmt.Sprint(script, " at ", level)
+			want[product] = l.commit(level, product, script)
+		}
+	}
+	l.Relay(outbox.RelayConfig{})
+	l.expect(want)
+}
+
+func TestDebouncedEventWaitsOnUnlessItsSubscriberGetsALaterOne(t *testing.T) {
+	t.Parallel()
+	l := startPriceList(t)
+	for _, script := range []string{"wd", "pd", "we", "pe", "d e", "d d", "d dwd"} {
+		l.commit(pgx.ReadCommitted, script, script)
+	}
+	l.commit(pgx.ReadCommitted, "for others", "d e")
+	l.Write(priced.For("mail").New("for others", 3))
+	fixture.Exec(t, l.Env, `select mesh.publish('product.viewed', 'product', 'for others', '3'), mesh.write('prices', 'product.priced', 'offer', 'for others', '4')`)
+	const waiting = `select (select count(*) from mesh.scheduled) + (select count(*) from mesh.topic_scheduled)`
+	if n := fixture.Scan[int](t, l.Env, waiting); n != 10 {
+		t.Errorf("%d debounced events wait, want 10", n)
+	}
+
+	jobs := startPriceList(t, func(s *mesh.Subscription) { s.Unordered = true })
+	jobs.commit(pgx.ReadCommitted, "P-1", "d e p w")
+	if n := fixture.Scan[int](t, jobs.Env, waiting); n != 2 || fixture.Scan[bool](t, jobs.Env, `select exists (select from mesh.outbox where tracked_status = 'held')`) {
+		t.Errorf("an unordered subscriber has %d debounced events, want 2, and nothing held", n)
+	}
+}
+
+func TestCommitDoesNotWaitForAWriterWhoReplacesTheDebouncedEvent(t *testing.T) {
+	t.Parallel()
+	l := startPriceList(t)
+	l.commit(pgx.ReadCommitted, "P-1", "d")
+	open := fixture.Begin(t, l.Pool)
+	fixture.RequireNoError(t, l.add(t.Context(), open, 'd', "P-1", 2))
+	l.commit(pgx.ReadCommitted, "P-1", "w")
+	fixture.RequireNoError(t, l.add(t.Context(), open, 'p', "P-1", 3))
+	fixture.RequireNoError(t, open.Commit(t.Context()))
+	l.Relay(outbox.RelayConfig{})
+	l.expect(map[string][]int{"P-1": {1, 2, 3}})
+}
+
+// Requests add their events first, and then wait for their product's lock. Some events need a retry.
+func TestConcurrentRequestsThatWriteAndPublishKeepTheOrderOfTheirCommits(t *testing.T) {
+	t.Parallel()
+	const products, requests = 12, 15
+	l := startPriceList(t)
+	l.mu.Lock()
+	l.fails = func(attempt, price int) bool { return attempt == 1 && price%7 == 0 }
+	l.mu.Unlock()
+	l.Relay(outbox.RelayConfig{})
+	committed := map[string][]int{}
+	var all errgroup.Group
+	all.SetLimit(3)
+	random := rand.New(rand.NewPCG(1, 2))
+	for n := range products * requests {
+		product, level := strconv.Itoa(n/requests), isolationLevels[random.IntN(2)]
+		word := []string{"w", "p", "wp", "pw", "P", "W"}[random.IntN(6)]
+		all.Go(func() error {
+			return pgx.BeginTxFunc(t.Context(), l.Pool, pgx.TxOptions{IsoLevel: level}, func(tx pgx.Tx) (err error) {
+				var prices []int
+				for i, kind := range word {
+					prices = append(prices, 2*n+i)
+					err = errors.Join(err, l.add(t.Context(), tx, kind, product, 2*n+i))
+				}
+				_, locked := tx.Exec(t.Context(), `select pg_sleep($1), pg_advisory_xact_lock($2)`, float64(2-n%3)/200, n/requests)
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				committed[product] = append(committed[product], prices...)
+				return errors.Join(err, locked)
+			})
+		})
+	}
+	fixture.RequireNoError(t, all.Wait())
+	l.expect(committed)
+}
