@@ -146,7 +146,7 @@ func TestPushBeyondTheLimitIsRefused(t *testing.T) {
 func TestCheckDoubtsAnotherAggregateTypeForOrderedReaders(t *testing.T) {
 	w := newContractWorld(t)
 	ordered := readerOf[inCents]("loyalty", "order.placed")
-	w.env.Handle(ordered, readerOf[inCents]("mail", "order.placed"))
+	w.env.Handle(ordered, meshtest.Unordered(readerOf[inCents]("mail", "order.placed")))
 	writer := writerOf[inCents]("order.placed")
 	writer.AggregateType = "order"
 	w.push(fileOf("shop", nil, writer))

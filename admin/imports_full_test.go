@@ -180,7 +180,7 @@ func TestWaitingEventsNameTheLimitAndTheSkippedHandler(t *testing.T) {
 	full.Concurrency = 2
 	paced.Limit = mesh.Limit{Rate: 1, Per: time.Minute}
 	paced.FairBy = "tenant"
-	started(t, env, full, paced, inOrder)
+	started(t, env, meshtest.Unordered(full), meshtest.Unordered(paced), inOrder)
 	three := func(consumer, aggregate string) []outbox.Written {
 		return env.Write(slices.Repeat([]mesh.Event{about(consumer, aggregate)}, 3)...)
 	}

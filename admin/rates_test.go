@@ -77,7 +77,7 @@ func TestChartCountsEachSuccessOnce(t *testing.T) {
 		plain, ordered := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle), mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), handle)
 		time.Sleep(5 * time.Second)
 		for i := range 2 { // each process ends before its next report
-			_, stop := o.Handle(plain, ordered)
+			_, stop := o.Handle(meshtest.Unordered(plain), ordered)
 			for _, consumer := range []string{"mail", "ledger"} {
 				o.writeFor(consumer, fmt.Sprint("a", i), fmt.Sprint("b", i))
 				if i == 0 {

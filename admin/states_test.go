@@ -97,8 +97,8 @@ func TestCountsEqualListsWhileEventsWait(t *testing.T) {
 	retried := mesh.Handle(mesh.RawRoute("retried", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
 	})
-	started(t, env, w.on("stopped"))()
-	started(t, env, w.on("paused"), slow, inOrder, held, retried)
+	started(t, env, meshtest.Unordered(w.on("stopped")))()
+	started(t, env, meshtest.Unordered(w.on("paused")), meshtest.Unordered(slow), inOrder, held, retried)
 	s.pause("paused")
 	first := map[string]string{}
 	for consumer, aggregate := range map[string]string{"stopped": "O-1", "paused": "O-1", "nobody": "O-1", "slow": "block", "in-order": "block", "held": "down", "retried": "O-1"} {

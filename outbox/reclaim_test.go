@@ -10,6 +10,7 @@ import (
 
 func TestPurgedMessagesComeBackFromTheRows(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{})
 	fixture.LeaveInStream(t, env, "orders", 20)

@@ -94,6 +94,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 // event then need not have the highest number. No further run follows it, so a row that ignored it would never settle.
 func TestExhaustionAppliesWhateverItsAttemptNumber(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	fixture.Own(t, env, "orders")
 	env.Relay(outbox.RelayConfig{})

@@ -197,21 +197,23 @@ func TestInvalidSubscribersAreRefusedAtStart(t *testing.T) {
 	}
 }
 
-func TestSubscriberIsNotRegisteredWithoutItsOrderedDurable(t *testing.T) {
+func TestRefusedSubscriberIsNotRegistered(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
 	requireNoError(t, err)
-	unordered, stop := env.Handle(mesh.Handle(mesh.Route[placedOrder]{Consumer: "mail", Type: "other"}, ignorePlaced))
-	meshtest.Await(t, "the durable", func() bool { list, _ := unordered.Durables(t.Context()); return len(list) == 1 })
-	stop()
-	sub := mesh.Handle(placedTopic.Subscriber("mail", mesh.FromOldest), ignorePlaced)
-	m.Handle(sub)
+	other := mesh.Handle(mesh.Route[placedOrder]{Consumer: "other", Type: "other"}, ignorePlaced)
+	other.Name = "mail"
+	requireNoError(t, m.Place(t.Context(), meshtest.Unordered(other)))
+	m.Handle(mesh.Handle(placedTopic.Subscriber("mail", mesh.FromOldest), ignorePlaced))
 	if err := m.Run(t.Context()); err == nil {
-		t.Fatal("Run accepted an unordered durable")
+		t.Fatal("Run accepted the durable of another consumer")
 	}
 	if got, err := registrations(t, env).Get(t.Context(), "mail"); err != nil || len(got[0].Topics) > 0 {
 		t.Fatalf("got %v, %v; want no registration", got, err)
+	}
+	if list, err := m.Durables(t.Context()); err != nil || list[0].Ordered {
+		t.Errorf("got %+v, %v; want the order unchanged", list, err)
 	}
 }
 

@@ -29,6 +29,7 @@ func patience(t *testing.T) context.Context {
 
 func TestWaitTellsWhatHasBecomeOfAnEvent(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	box := outbox.New(env.Pool)
 	good, _ := ticks(fixture.Tick.Subscriber("good", mesh.FromOldest))

@@ -43,6 +43,7 @@ func (r *runner) bind(ctx context.Context) error {
 	); err != nil {
 		return err
 	}
+	r.server.meet(r)
 	if assigned.ID != r.sub.assigned.ID {
 		return r.outdate()
 	}

@@ -139,14 +139,19 @@ type serverRun struct {
 // isLater reports whether the server may have started after a message was stored. A process that is connected to another
 // server than the relay cannot tell, and doubts only the messages that were stored before its connection.
 func (s *serverRun) isLater(r *runner, storedBy string, stored time.Time) bool {
-	name := wire.ServerRun(r.bus.Conn)
+	name, since := s.meet(r)
+	return name != storedBy && stored.Before(since)
+}
+
+func (s *serverRun) meet(r *runner) (name string, since time.Time) {
+	name = wire.ServerRun(r.bus.Conn)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if name != s.name {
 		s.name = name
 		s.since = r.bus.Now()
 	}
-	return name != storedBy && stored.Before(s.since)
+	return name, s.since
 }
 
 // cancelIfCutOff ends the run of a head that NATS is about to give to another process.

@@ -142,7 +142,10 @@ func (e *Env) Relay(cfg outbox.RelayConfig) (r *outbox.Relay, stop func()) {
 func (e *Env) Handle(subs ...mesh.Subscription) (m *mesh.Mesh, stop func()) {
 	e.tb.Helper()
 	m = e.NewMesh()
-	m.Handle(subs...)
+	for _, s := range subs {
+		s.Unordered = s.Unordered || hasJobs(e.tb)
+		m.Handle(s)
+	}
 	return m, e.Run("mesh", m.Run)
 }
 
@@ -237,12 +240,6 @@ func Await(tb testing.TB, what string, holds func() bool) {
 		// Poll a costly or slow condition less often, so that it does not take the CPU from the work that it waits for.
 		time.Sleep(max(pause, min(max(3*time.Since(began), time.Since(start)/16), 250*time.Millisecond)))
 	}
-}
-
-// Unordered returns s for independent events, such as several that [Event] has made.
-func Unordered(s mesh.Subscription) mesh.Subscription {
-	s.Unordered = true
-	return s
 }
 
 // Event returns a valid event for a consumer, without an idempotency key.

@@ -120,6 +120,7 @@ func TestBacklogGoesByAtomicBatches(t *testing.T) {
 // A relay tries batches by itself, and what it mixes lies where its rows say.
 func TestRelayTriesBatchesBesideSingleMessages(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	// 128 messages in each round trip are too few for the relay to do without a trial, however fast the machine is.
 	const inFlight, roundTrip = 128, 20 * time.Millisecond
 	env, server := fixture.OnChild(t)

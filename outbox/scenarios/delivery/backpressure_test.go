@@ -70,6 +70,7 @@ const server = "jetstream { max_memory_store: 64MB, max_file_store: 4GB }\n"
 // What the server refuses for the event's own sake costs an attempt each time; a stream that is full costs none.
 func TestRefusedEventFailsAfterItsAttempts(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	var s fixture.Sink
 	m, _ := env.Handle(s.On("orders"))
@@ -109,6 +110,7 @@ func TestRefusedEventFailsAfterItsAttempts(t *testing.T) {
 
 func TestOverloadedServerParksNoEvent(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := on(t, strings.Replace(server, "}", ", max_buffered_msgs: 50 }", 1), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 5 << 20})
 	fixture.Own(t, env, "orders")
 	relay, _ := env.Relay(outbox.RelayConfig{})
@@ -126,6 +128,7 @@ func TestOverloadedServerParksNoEvent(t *testing.T) {
 
 func TestAccountAtItsLimitParksNoEvent(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := on(t, server+`accounts { A { jetstream: { max_file: 80MB, max_mem: 0 }, users: [ {user: a, password: a} ] } }
 		no_auth_user: a`, mesh.Topology{MaxBytes: 20 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 5 << 20})
 	var s fixture.Sink
@@ -160,6 +163,7 @@ func TestAccountAtItsLimitParksNoEvent(t *testing.T) {
 // A publish is repeated as soon as its pause is over, however long the relay may poll.
 func TestFullStreamParksNoEventAndIsNoticedToHaveRoom(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	var s fixture.Sink
 	env.Handle(s.On("orders"))
@@ -255,6 +259,7 @@ func acked(relay *outbox.Relay) int64 {
 //test:race
 func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	t.Run("under outcomes", func(t *testing.T) {
 		t.Parallel()
 		env := meshtest.New(t)
@@ -292,6 +297,7 @@ func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
 //test:race
 func TestBacklogStarvesNobody(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	fixture.Own(t, env, "backlog")
 	var late, back fixture.Sink
@@ -372,6 +378,7 @@ const mostGrowth = 60 << 20
 
 // Not parallel to others: the heap is everyone's.
 func TestLateBulkTransactionIsReadInPortions(t *testing.T) {
+	meshtest.Jobs(t)
 	env, _ := fixture.OnChild(t)
 	limitEvents(t, env.NC, 1<<30) // a quarter of it holds them all
 	fixture.Own(t, env, "orders")

@@ -46,6 +46,7 @@ func TestKeyOfARowThatIsGoneMakesANewEvent(t *testing.T) {
 // A relay dies after it has published an event under an id of its own, and before it notes that.
 func TestEventInPlaceOfAFormerOneIsStoredOnce(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, lose := range map[string]func(t *testing.T, env *meshtest.Env){
 		"the row is gone": func(t *testing.T, env *meshtest.Env) { exec(t, env, `delete from mesh.outbox`) },
 		"the message is gone": func(t *testing.T, env *meshtest.Env) {

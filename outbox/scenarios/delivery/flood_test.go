@@ -18,7 +18,7 @@ func TestFloodForOneConsumerDelaysNoOther(t *testing.T) {
 	fixture.Own(t, env, "lazy") // its events go out, and nobody takes them
 	var here, line, away fixture.Sink
 	ordered := line.On("line")
-	env.Handle(here.On("here"), ordered)
+	env.Handle(meshtest.Unordered(here.On("here")), ordered)
 	for _, durable := range []string{"own_here", "own_line"} {
 		meshtest.Await(t, durable, func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", durable); return err == nil })
 	}

@@ -106,6 +106,7 @@ func TestStoppedRelayStoresItsPosition(t *testing.T) {
 // The position of a killed relay lies behind rows that it has settled. A pending row and an open transaction lie among them.
 func TestTakeoverSkipsSettledRowsAndMissesNone(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	const each = 250
 	settled := func() {

@@ -56,6 +56,7 @@ func takeOver(t *testing.T, env *meshtest.Env) (giveBack func()) {
 // A relay that was overtaken while it stood still changes no row, whatever it still has in its hands.
 func TestFormerHolderOfTheLeaseWritesNothing(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{})
 	fixture.LeaveInStream(t, env, "orders", 3)

@@ -99,6 +99,7 @@ func durable(name, subscription string) string {
 
 func TestRelayTellsOfSubscriptionsWhoseProcessIsGone(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	r, _ := env.Relay(outbox.RelayConfig{})
 	hold := make(chan struct{})
@@ -129,6 +130,7 @@ func TestRelayTellsOfSubscriptionsWhoseProcessIsGone(t *testing.T) {
 
 func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	r, _ := env.Relay(outbox.RelayConfig{})
 	var h fixture.Sink
@@ -170,6 +172,7 @@ func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 
 func TestRelayTellsOfDeadLetters(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	r, _ := env.Relay(outbox.RelayConfig{})
 	never := func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("never")) }
@@ -248,6 +251,7 @@ func TestScrapeOfManySubscriptionsAsksForNone(t *testing.T) {
 
 func TestMetricsTellWhoseDuplicatesWere(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)
 	env.Relay(outbox.RelayConfig{})

@@ -24,6 +24,7 @@ import (
 
 func TestAllButTheRelayWorksThroughATransactionPool(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	mode := fixture.BouncerModes[0] // the others are tried with the relay in the pool, too
 	direct, through, url := fixture.Bounced(t, mode)
 	direct.Relay(outbox.RelayConfig{})
@@ -33,6 +34,7 @@ func TestAllButTheRelayWorksThroughATransactionPool(t *testing.T) {
 // The relay cannot listen there: it polls.
 func TestRelayWorksThroughATransactionPool(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for _, mode := range fixture.BouncerModes {
 		t.Run(mode.String(), func(t *testing.T) {
 			t.Parallel()

@@ -22,6 +22,7 @@ import (
 
 func TestMeshWorksWhateverFormatsTheDatabaseSets(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol} {
 		t.Run(mode.String(), func(t *testing.T) {
 			t.Parallel()

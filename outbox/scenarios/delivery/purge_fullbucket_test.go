@@ -40,6 +40,7 @@ func fillRecords(t *testing.T, m *mesh.Mesh) {
 // so that it has as many as ever. Operators work as ever.
 func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var runs atomic.Int32

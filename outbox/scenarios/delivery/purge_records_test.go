@@ -22,6 +22,7 @@ import (
 // A failed event's row, record and dead letter live equally long.
 func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	var h fixture.Switchable
 	h.Set(mesh.Permanent(errors.New("no")))

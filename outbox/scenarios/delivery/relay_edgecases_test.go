@@ -27,6 +27,7 @@ import (
 // untracked below meta.relay_low, no relay would find it again.
 func TestLateRowIsNotPassedByARunningSweep(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	fixture.Own(t, env, "orders")
 	env.Relay(outbox.RelayConfig{})
@@ -233,6 +234,7 @@ func TestRelayThatEndsTellsWritersThatNobodyListens(t *testing.T) {
 
 func TestLockedRowKeepsNoOtherFromSettling(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, send := range map[string]func(t *testing.T, env *meshtest.Env, a, b wire.Outcome){
 		"one message": func(t *testing.T, env *meshtest.Env, a, b wire.Outcome) { fixture.Settle(t, env, "x", a, b) },
 		"two messages": func(t *testing.T, env *meshtest.Env, a, b wire.Outcome) {

@@ -64,8 +64,8 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	late := mesh.Handle(mesh.RawRoute("late", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	archive := mesh.Tap("archive", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	handlers.Mesh.CheckpointInterval = 100 * time.Millisecond
-	handled, _ := handlers.Handle(fixture.QuickRetries(fails), once, ordered)
-	_, stopLate := handlers.Handle(late)
+	handled, _ := handlers.Handle(meshtest.Unordered(fixture.QuickRetries(fails)), meshtest.Unordered(once), ordered)
+	_, stopLate := handlers.Handle(meshtest.Unordered(late))
 	_, stopArchive := handlers.Handle(archive)
 	meshtest.Await(t, "the subscriptions", func() bool {
 		list, err := handled.Durables(t.Context())

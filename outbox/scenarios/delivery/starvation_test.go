@@ -50,6 +50,7 @@ func deleteOwner(t *testing.T, js nats.JetStreamContext, consumer string) {
 // Replays of a consumer whose owner is away keep nobody else's from being published.
 func TestReplaysOfAnAbsentOwnerDoNotStarveOthers(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	js := fixture.RelayJetStream(t, env.NC)
 	env.Relay(outbox.RelayConfig{BatchSize: 5})
@@ -79,6 +80,7 @@ func TestReplaysOfAnAbsentOwnerDoNotStarveOthers(t *testing.T) {
 // Replays of a consumer that only taps take any more slow nobody else down.
 func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{BatchSize: 50, Grace: fixture.LongGrace})
 	m, stop := env.Handle(refuse("orders"))
@@ -146,6 +148,7 @@ func TestBacklogOfAnAggregateGoesOnAfterAReconnect(t *testing.T) {
 // An outcome that changes no row does not keep an event of an ordered consumer from being published again.
 func TestIgnoredOutcomeDoesNotDropARepublication(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	var s fixture.Sink
 	_, stop := env.Handle(s.On("orders"))

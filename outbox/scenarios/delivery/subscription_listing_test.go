@@ -15,6 +15,7 @@ import (
 // A listing names every subscription of the mesh, and every relay would ask for it: it comes only when there is news.
 func TestRelayListsSubscriptionsOnlyWhenTheyChange(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	fixture.Own(t, env, "orders")
 	env.Relay(outbox.RelayConfig{MaxLag: 2})

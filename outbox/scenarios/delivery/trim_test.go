@@ -26,6 +26,7 @@ import (
 //test:race
 func TestStreamLosesItsBeginningUpToWhatSomebodyNeeds(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	js := fixture.RelayJetStream(t, env.NC)
 	env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
@@ -46,6 +47,7 @@ func TestStreamLosesItsBeginningUpToWhatSomebodyNeeds(t *testing.T) {
 // An hour's worth of handled messages stays for `jetmesh recover`, unless they leave no room.
 func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	js := fixture.RelayJetStream(t, env.NC)
 	_, stop := env.Relay(outbox.RelayConfig{})
@@ -82,6 +84,7 @@ func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 // A purge of much at once would block publishers.
 func TestTrimmingGoesInSlices(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
 		js := fixture.RelayJetStream(t, env.NC)

@@ -43,6 +43,7 @@ func TestBatchThatTimesOutCostsOnlyTheSlowEventAnAttempt(t *testing.T) {
 
 func TestAbandonedBatchFreesItsSlotAndIsRetriedEventByEvent(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	var log fixture.BatchLog
 	stuck := make(chan struct{})

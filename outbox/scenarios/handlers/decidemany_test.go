@@ -16,6 +16,7 @@ import (
 // Events are chosen, oldest first, and skipped, marked failed and marked done in bulk; what the same action did before is told again.
 func TestManyEventsAreDecidedByFilter(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") }))

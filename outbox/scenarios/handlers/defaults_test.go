@@ -111,6 +111,7 @@ func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
 
 // Each handler needs a second connection, and the last ones wait for longer than their Timeout and their AckWait.
 func TestDefaultsLeaveAConnectionAndWaitingCostsNothing(t *testing.T) {
+	meshtest.Jobs(t)
 	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		var running atomic.Int64
@@ -130,6 +131,7 @@ func TestDefaultsLeaveAConnectionAndWaitingCostsNothing(t *testing.T) {
 }
 
 func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
+	meshtest.Jobs(t)
 	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		env.Mesh.DrainTimeout = time.Second

@@ -78,6 +78,7 @@ func codesOf(log []outbox.Attempt) string {
 
 func TestOnExhaustedCoversEveryFailure(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
 	route := mesh.Route[string]{Consumer: "orders", Type: mesh.AnyType}
@@ -446,6 +447,7 @@ func TestOnExhaustedMayDealWithTheEvent(t *testing.T) {
 
 func TestOnExhaustedIgnoresAnOperatorsFailureAndAnEarlyCommit(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
 	sub := outbox.Handle(outbox.New(env.Pool), anyOrder, func(ctx context.Context, tx pgx.Tx, d rawDelivery) error {

@@ -77,6 +77,7 @@ func TestTenantThatHangsInTwoSubscribersLeavesThePoolToOthers(t *testing.T) {
 }
 
 func TestQuickCallsPassTheBacklogsOfSlowerSubscribers(t *testing.T) {
+	meshtest.Jobs(t)
 	for _, tenant := range []string{"", "tenant"} {
 		t.Run("Tenant="+tenant, func(t *testing.T) {
 			withRelay(t, func(t *testing.T, env *meshtest.Env) {
@@ -106,6 +107,7 @@ func TestQuickCallsPassTheBacklogsOfSlowerSubscribers(t *testing.T) {
 }
 
 func TestSubscriberWhoseSlotsThePoolHasSetNamesItselfAsTheHolder(t *testing.T) {
+	meshtest.Jobs(t)
 	withRelay(t, func(t *testing.T, env *meshtest.Env) {
 		env.Handle(subscriberOn(poolOf(t, env, 4), "a", func(ctx context.Context) error { return retry.Sleep(ctx, 2*time.Second) }))
 		writeToEach(env, 300, "a")

@@ -142,6 +142,7 @@ func TestOnceHandlersThatShareAConnectionTakeTurns(t *testing.T) {
 
 func TestOnceHandlersOnAWrappedPoolRunConcurrently(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	var running atomic.Int64
 	both := make(chan struct{})
@@ -308,6 +309,7 @@ func TestEventSkippedWhileItWaitsForAConnectionIsNotHandled(t *testing.T) {
 // The connection is taken before the payload is decoded.
 func TestUndecodableEventGivesItsConnectionBack(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(outbox.Handle(outbox.New(fixture.WrappedPool{Pool: poolOf(t, env, 1)}), mesh.Route[chan int]{Consumer: "orders", Type: meshtest.Event("orders").Type}, func(context.Context, pgx.Tx, mesh.Delivery[chan int]) error { return nil }))

@@ -43,6 +43,7 @@ func TestPostponedEventsComeAgain(t *testing.T) {
 // A clock that is set back takes the due times with it.
 func TestPostponedEventComesInTimeWhenTheClockIsSetBack(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {

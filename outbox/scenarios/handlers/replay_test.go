@@ -86,6 +86,7 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 
 func TestSkippedEventIsNotHandled(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	var h fixture.Switchable
 	sub := h.On("orders")
@@ -188,6 +189,7 @@ func TestFailureOfAnEventThatNobodyTakesCounts(t *testing.T) {
 // The mark of the first publish comes after the operator's word, and is not to be taken for the second's.
 func TestEventDecidedBeforeItWasMarkedIsPublishedAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h fixture.Switchable

@@ -322,6 +322,7 @@ func BenchmarkReplayMany(b *testing.B) {
 // What stands in the place of a record and is none keeps its own event from being replayed, and no other.
 func TestUnreadableRecordFailsItsEventAlone(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h fixture.Switchable

@@ -55,8 +55,8 @@ func (p *partner) subscriptions(env *meshtest.Env) []mesh.Subscription {
 	}
 	ordered, fair := plain("ordered"), plain("fair")
 	fair.FairBy = "tenant"
-	return []mesh.Subscription{
-		plain("plain"), ordered, fair,
+	subs := []mesh.Subscription{
+		ordered, plain("plain"), fair,
 		outbox.Handle(outbox.New(env.Pool), route("transactional"), func(_ context.Context, _ pgx.Tx, d mesh.Delivery[int]) error { return p.call(d) }),
 		mesh.HandleBatch(route("batch"), func(_ context.Context, b mesh.Batch[int]) error {
 			for _, d := range b {
@@ -65,6 +65,10 @@ func (p *partner) subscriptions(env *meshtest.Env) []mesh.Subscription {
 			return nil
 		}),
 	}
+	for i := range subs {
+		subs[i].Unordered = i > 0
+	}
+	return subs
 }
 
 func healthByName(t *testing.T, env *meshtest.Env, m *mesh.Mesh) map[string]subhealth.Health {

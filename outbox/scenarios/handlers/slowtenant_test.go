@@ -18,6 +18,7 @@ import (
 )
 
 func TestQuickTenantPassesAHangingAndASlowOne(t *testing.T) {
+	meshtest.Jobs(t)
 	for _, length := range []time.Duration{3 * time.Second, 8 * time.Second} {
 		t.Run(fmt.Sprint(length), func(t *testing.T) {
 			withRelay(t, func(t *testing.T, env *meshtest.Env) {

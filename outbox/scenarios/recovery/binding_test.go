@@ -381,6 +381,7 @@ func TestDatabaseWithoutTheMigrationRunsOnlyAnUnboundSubscriber(t *testing.T) {
 }
 
 func TestDumpReplacesItsStoppedOriginal(t *testing.T) {
+	meshtest.Jobs(t)
 	for _, age := range []string{"recent", "older than the binding"} {
 		t.Run(age, func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {

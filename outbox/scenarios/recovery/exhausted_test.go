@@ -71,6 +71,7 @@ func TestOnExhaustedOutlastsAWipedStore(t *testing.T) {
 }
 
 func TestRepairBringsBackWhatOnExhaustedDid(t *testing.T) {
+	meshtest.Jobs(t)
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		var calls atomic.Int64

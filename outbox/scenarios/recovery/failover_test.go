@@ -61,7 +61,7 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				})
 			}
 			ordered := once("ledger", 0)
-			m, _ := p.Handle(ordered, once("orders", 0), once("bills", 1), plain("mail", nil), plain("stock", mesh.Permanent(errors.New("sold out"))), plain("skipped", nil))
+			m, _ := p.Handle(ordered, meshtest.Unordered(once("orders", 0)), meshtest.Unordered(once("bills", 1)), plain("mail", nil), plain("stock", mesh.Permanent(errors.New("sold out"))), plain("skipped", nil))
 			_, stop := p.Relay(outbox.RelayConfig{})
 			before := p.Write(meshtest.Event("before"))[0].Row.ID
 			ids := map[string][]string{}
@@ -205,6 +205,7 @@ func TestEffectsThatARestoredBackupLacksAreHadAgain(t *testing.T) {
 // succeeded, so that a record says what became of it. Somebody holds another event's row. A third event is still scheduled in the backup.
 func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	var ran fixture.Runs
 	orders := func() mesh.Subscription {

@@ -167,6 +167,7 @@ func TestHandoverLeavesUnmarkedAndErasedRowsAlone(t *testing.T) {
 
 func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(2)

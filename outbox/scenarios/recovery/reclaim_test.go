@@ -73,6 +73,7 @@ type failing struct {
 // A stream that was deleted and made again counts from one: what stands at a row's sequence is another event.
 func TestStreamMadeAnewGetsEveryUnsettledEvent(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Mesh.CreateStreams = true
 	env.Mesh.Topology = meshtest.Topology
@@ -98,6 +99,7 @@ func TestStreamMadeAnewGetsEveryUnsettledEvent(t *testing.T) {
 // The whole store goes: streams, durables, records, outcomes. What the rows know is enough.
 func TestWipedStoreLosesNoUnsettledEvent(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	st := newStore(t)
 	env := st.env
 	env.Relay(outbox.RelayConfig{})
@@ -154,6 +156,7 @@ func TestWipedStoreLosesNoUnsettledEvent(t *testing.T) {
 // A power cut takes what was not synced: the stream is the one of a while ago. Meanwhile others publish to it.
 func TestLostEndOfTheStreamComesBackFromTheRows(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	st := newStore(t)
 	env := st.env
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
@@ -189,6 +192,7 @@ func TestLostEndOfTheStreamComesBackFromTheRows(t *testing.T) {
 // What was answered for and has no outcome goes to its owner once more, a claim timeout later.
 func TestAckedWithoutAnOutcomeIsDeliveredToItsOwnerAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
 		relay, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
@@ -315,6 +319,7 @@ func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 // Marked rows are tracked only by a later sweep, which the other tests hasten. This one has no sweeps.
 func TestUntrackedRowsComeBackToo(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Tuning.TrackInterval = time.Hour
 	purge := func() {

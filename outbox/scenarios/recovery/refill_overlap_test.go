@@ -25,6 +25,7 @@ import (
 // A refill that deletes an event's note runs the event again, however late an earlier run records its success.
 func TestRefillThatForgetsANoteIsNotAnsweredByAnEarlierRun(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := fixture.WithEffects(t)
 		env.Relay(outbox.RelayConfig{})

@@ -24,6 +24,7 @@ import (
 // The events are from before the tap's start, and fill several batches.
 func TestRefillGivesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var mu sync.Mutex
@@ -97,6 +98,7 @@ func TestRefillGivesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 // The database of an owner was restored from a backup: it gets again what it had handled, and nothing else.
 func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	env.Relay(outbox.RelayConfig{})
 	var ran fixture.Runs

@@ -30,7 +30,7 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	ordered := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("ledger", mesh.AnyType), fixture.Effect)
 	local := []mesh.Subscription{
 		ordered,
-		outbox.Handle(outbox.New(fixture.WrappedPool{Pool: r.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect),
+		meshtest.Unordered(outbox.Handle(outbox.New(fixture.WrappedPool{Pool: r.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)),
 		outbox.Handle(outbox.New(r.Pool).WithSchema("billing"), mesh.RawRoute("bills", mesh.AnyType), fixture.Effect),
 		fixture.QuickRetries(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("retried", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			if ran.Add(d.ID) == 1 {

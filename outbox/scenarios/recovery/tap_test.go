@@ -386,6 +386,7 @@ func TestRefillOfATapEndsItsAlarm(t *testing.T) {
 
 func TestRefillGivesATapEarlierEventsAndAddedTypes(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := fixture.WithEffects(t)
 		env.Relay(outbox.RelayConfig{})

@@ -18,6 +18,7 @@ import (
 
 func TestSkipAllDropsAnImportBehindABacklog(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Tuning.CopyBatch, env.Tuning.MaxUnsettled = 2, 2
 	_, stop := startService(t, env, "billing", loyalty(), mesh.Tap("stats", mesh.Handle(mesh.RawRoute("loyalty", mesh.AnyType), succeed)))

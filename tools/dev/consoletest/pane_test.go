@@ -52,6 +52,7 @@ func TestSubscribersChartSumsUpItsPeriod(t *testing.T) {
 
 func TestSaturatedSubscriberShowsItsBriefRuns(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		time.Sleep(200 * time.Millisecond)

@@ -142,6 +142,7 @@ func TestPayloadsStayByteForByte(t *testing.T) {
 
 func TestPayloadsThatCannotBeDecodedAreNamedAndNotEdited(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	rejecting(env)
 	message := "\n$0198f0a0-0000-7000-8000-000000000001" // a protobuf message that is also printable text

@@ -34,6 +34,7 @@ func postponeOrders(t *testing.T) (env *meshtest.Env, unpaid, broken string) {
 
 func TestPostponedEventsStandApartFromFailures(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env, unpaid, broken := postponeOrders(t)
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/")

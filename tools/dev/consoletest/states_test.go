@@ -82,7 +82,7 @@ func newEveryState(t *testing.T) everyState {
 		}
 		return nil
 	})
-	m, _ := startService(t, env, "shop", pdf, mail, mesh.Handle(mesh.RawRoute("prices", mesh.AnyType), succeed))
+	m, _ := startService(t, env, "shop", meshtest.Unordered(pdf), mail, meshtest.Unordered(mesh.Handle(mesh.RawRoute("prices", mesh.AnyType), succeed)))
 	if _, err := m.PauseSubscription(t.Context(), "prices", time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}

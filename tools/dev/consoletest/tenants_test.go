@@ -15,6 +15,7 @@ import (
 
 func TestSubscriberNamesTheTenantsThatHoldItsSlots(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Mesh.DrainTimeout = time.Second
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {

@@ -31,6 +31,7 @@ func TestListsShowAPauseBesideFailures(t *testing.T) {
 
 func TestMostSevereFailuresComeBeforeSkippedEvents(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	fail := func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("no answer"))

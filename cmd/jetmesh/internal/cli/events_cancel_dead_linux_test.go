@@ -27,7 +27,7 @@ func TestEventsCancelSaysWhatFollowsForADeadProcess(t *testing.T) {
 	subscribe := func(name string, handle func(context.Context, mesh.Delivery[[]byte]) error) mesh.Subscription {
 		sub := mesh.Handle(mesh.RawRoute(name, mesh.AnyType), handle)
 		sub.AckWait = 10 * time.Minute // so only the named command can run the event
-		return sub
+		return meshtest.Unordered(sub)
 	}
 	nc := must(nats.Connect(server.URL()))(t)
 	m := must(mesh.New(nc, mesh.Config{Instance: "shop-1", DrainTimeout: time.Second, Logger: o.Log}))(t)

@@ -121,6 +121,7 @@ func TestEventsAreOperated(t *testing.T) {
 // What the summary shows as one group is decided about by its name.
 func TestFailureGroupsAreOperated(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	o.failing()
 	o.writeFailed(3)

@@ -14,6 +14,7 @@ import (
 
 func TestVariantsAreOperatedAndFailedReplaysAreNoSuccess(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.Handle(mesh.RawRoute("payouts", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {

@@ -10,11 +10,13 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // A person at a terminal is led to the page that shows the same; programs are not.
 func TestAnswersLeadToTheConsole(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	const console = "https://mesh.example.com"
 	o := operated(t, func(c *admin.Config) { c.ConsoleURL = console })
 	o.failing()

@@ -159,6 +159,7 @@ func TestTenantIsNotToldToCreateAToken(t *testing.T) {
 
 func TestDeadLettersOfOneOutbox(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	start := func(name string, env *meshtest.Env) *operatedMesh {
 		env.Relay(outbox.RelayConfig{})
 		env.AwaitSource()

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func TestReplayFilterWithoutStatusLeavesSkippedRecordsAlone(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	_, stopRelay := o.Relay(outbox.RelayConfig{})
 	o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))

@@ -177,6 +177,7 @@ func TestManyAreReplayed(t *testing.T) {
 // Dead letters are listed, shown, replayed and removed.
 func TestDeadLettersAreOperated(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	mended := o.failing()
 	ids := o.writeFailed(3)
@@ -205,6 +206,7 @@ func TestDeadLettersAreOperated(t *testing.T) {
 // What a filter chooses is skipped, marked and removed, too; a job stands while it is paused.
 func TestManyAreSkippedAndMarked(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	o.failing()
 	o.writeFailed(12)

@@ -26,7 +26,7 @@ func TestReplayCountsOvertakenEventsAndLeavesThemOut(t *testing.T) {
 		return nil
 	}
 	ordered := mesh.Handle(mesh.RawRoute("view", mesh.AnyType), handle)
-	o.Handle(ordered, mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle))
+	o.Handle(ordered, meshtest.Unordered(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle)))
 	write := func(consumer, eventType, aggregateType, aggregateID, status string) string {
 		e := meshtest.Event(consumer)
 		e.Type, e.AggregateType, e.AggregateID = eventType, aggregateType, aggregateID

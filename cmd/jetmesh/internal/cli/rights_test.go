@@ -48,6 +48,7 @@ func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
 
 func TestGrantsSufficeToMigrateReadAndOperate(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	check := func(_ any, err error) {
 		t.Helper()
 		if err != nil {

@@ -16,6 +16,7 @@ import (
 
 func TestSkipOfPublishedEventsWarnsAndIsListedLast(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	failure := mesh.RetryAfter(time.Hour, errors.New("no answer"))
@@ -39,6 +40,7 @@ func TestSkipOfPublishedEventsWarnsAndIsListedLast(t *testing.T) {
 
 func TestSkipByIDWarnsOnceOfPublishedEvents(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	topic := mesh.Topic[struct{}]{Type: "order.placed", AggregateType: "order"}

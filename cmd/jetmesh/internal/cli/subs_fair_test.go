@@ -18,6 +18,7 @@ import (
 
 func TestSubsShowListsTheTenantsThatWait(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })

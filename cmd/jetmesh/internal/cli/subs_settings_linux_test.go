@@ -16,6 +16,7 @@ import (
 
 func TestSubsShowNamesTheTenantsThatHoldSlots(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o, direct := operatedDirectly(t)
 	m := must(mesh.New(o.NC, mesh.Config{DrainTimeout: time.Second, Logger: o.Log}))(t)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {

@@ -121,6 +121,7 @@ func TestSubsCommands(t *testing.T) {
 
 func TestSubsResendGivesATapThePast(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	server, nc := natstest.Start(t)
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	env := meshtest.On(t, pool, nc)

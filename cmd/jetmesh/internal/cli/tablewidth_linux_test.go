@@ -16,6 +16,7 @@ import (
 
 func TestTablesFitATerminalOf100Columns(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	server, nc := natstest.Start(t)
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())

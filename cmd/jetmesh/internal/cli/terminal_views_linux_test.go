@@ -104,6 +104,7 @@ func TestDeadLettersTakeEitherNameOfASubscriber(t *testing.T) {
 
 func TestDeadLettersOfARemovedSubscriptionAreNotThoseOfItsSuccessor(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o := operated(t)
 	o.Relay(outbox.RelayConfig{})
 	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("refused")) })

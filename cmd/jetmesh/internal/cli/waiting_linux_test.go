@@ -51,6 +51,7 @@ func (o *operatedMesh) runService(name string, handle func(context.Context, mesh
 
 func TestBadImportIsDroppedBeforeItRuns(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	o, direct := operatedDirectly(t)
 	o.Relay(outbox.RelayConfig{})
 	var runs atomic.Int64

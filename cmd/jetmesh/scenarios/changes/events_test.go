@@ -95,7 +95,7 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.Traffic("mail")
 	var calls atomic.Int64
 	fax := mesh.Handle(mesh.RawRoute("fax", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { calls.Add(1); return nil })
-	c.Check(c.Admin.Place(t.Context(), fax))
+	c.Check(c.Admin.Place(t.Context(), meshtest.Unordered(fax)))
 	kept := meshtest.Event("fax")
 	kept.Type = "order.paid"
 	for _, w := range c.Write(meshtest.Event("fax"), meshtest.Event("fax"), kept) {

@@ -223,16 +223,14 @@ func TestChangeOrder(t *testing.T) {
 	c.Works("plain")
 	c.Jetmesh(exitOK, "is ordered", "subs", "set", "mail", "--ordered")
 	c.Works("plain")
-	stop := c.Deploy("ordered", clitest.ServiceCode{Name: "mail", Consumers: "mail", Ordered: true})
+	c.Deploy("ordered", clitest.ServiceCode{Name: "mail", Consumers: "mail", Ordered: true})
 	head := c.Failing("mail")
 	follower := c.WriteOne("mail", "order.created", "bad")
 	meshtest.Await(t, "two retries", func() bool { row, _ := c.Row(head); return row.RetryCount > 2 })
 	if row, _ := c.Row(follower); row.RetryCount > 0 {
 		t.Error("an event has overtaken a failed one of its aggregate")
 	}
-	c.Jetmesh(operate.ExitConflict, "deploy it without Ordered first", "subs", "set", "mail", "--ordered=false")
-	stop()
-	c.Jetmesh(exitOK, "is unordered", "subs", "set", "mail", "--ordered=false")
+	c.Jetmesh(exitOK, "is unordered", "subs", "set", "mail", "--unordered")
 	c.AwaitStatus(follower, outbox.StatusFailed)
 	c.EachOnce()
 }

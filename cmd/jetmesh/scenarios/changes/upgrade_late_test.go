@@ -32,8 +32,8 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 
 	t.Log("nothing is upgraded while 0.8 runs")
 	plan := early.operate(this, exitOK, "from version 49 to", "setup", "--dry-run")
-	for _, want := range []string{"version 50: ", "the data in NATS", "Running: the relay ", "Running: the handlers of jetmesh-commands, orders, stock", "Next: stop the relays"} {
-		if !strings.Contains(plan, want) {
+	for _, want := range []string{"version 50: ", "the data in NATS", "Running: the relay ", "Running: the handlers of jetmesh-commands, orders, stock", "Order:   these subscribers become ordered", "handler: orders, stock.", "Next: stop the relays"} {
+		if !strings.Contains(strings.Join(strings.Fields(plan), " "), strings.Join(strings.Fields(want), " ")) {
 			t.Errorf("the dry run lacks %q:\n%s", want, plan)
 		}
 	}

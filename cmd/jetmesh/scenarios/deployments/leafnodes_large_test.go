@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -192,7 +193,8 @@ func TestEventTooLargeForALeafNodeFails(t *testing.T) {
 			if err != nil || len(letters) != 2 {
 				t.Fatalf("got %d dead letters and %v, want 2", len(letters), err)
 			}
-			must(operator.ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "ann", Reason: "moved to the hub"}))(t)
+			letter := letters[slices.IndexFunc(letters, func(d mesh.DeadLetter) bool { return d.EventID == last })]
+			must(operator.ReplayDead(t.Context(), letter.Seq, outbox.Action{By: "ann", Reason: "moved to the hub"}))(t)
 			l.await(last, outbox.StatusDispatched)
 			if l.handledBytes(last) != 2<<20 || l.handledBytes(large) != 0 {
 				t.Errorf("the handler got %d bytes of the replayed event and %d of the other, want all and none", l.handledBytes(last), l.handledBytes(large))

@@ -316,6 +316,7 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 
 func TestMeshWorksBehindALeafNode(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, test := range map[string]struct{ config, domain string }{
 		"without JetStream":                   {"", "hub"},
 		"with its own JetStream":              {ownJetStream, "hub"},

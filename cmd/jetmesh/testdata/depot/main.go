@@ -127,7 +127,7 @@ func handler(kind string) func(context.Context, pgx.Tx, mesh.Delivery[item]) err
 func (d *depot) ledger() mesh.Subscription {
 	s := outbox.Handle(d.box, booked.Subscriber("ledger", mesh.FromOldest), handler("ledger"))
 	s.MaxAttempts = 1000
-	return s
+	return inOrder(s)
 }
 
 func (d *depot) subscriptions() []mesh.Subscription {

@@ -10,3 +10,8 @@ import (
 var defaults = mesh.Defaults{Release: "0.8", Tenant: "tenant"}
 
 func described(w saga.Work[*sale]) saga.Work[*sale] { return w }
+
+func inOrder(s mesh.Subscription) mesh.Subscription {
+	s.Ordered = true
+	return s
+}

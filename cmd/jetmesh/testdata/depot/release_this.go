@@ -13,3 +13,5 @@ func described(w saga.Work[*sale]) saga.Work[*sale] {
 	w.Request = item{w.ID}
 	return w
 }
+
+func inOrder(s mesh.Subscription) mesh.Subscription { return s }

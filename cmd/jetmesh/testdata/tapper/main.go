@@ -54,7 +54,7 @@ func run() error {
 			source = "mail"
 		}
 		s := mesh.Tap(name, outbox.Handle(outbox.New(pool), counted.For(source), handler(name)))
-		s.Unordered = name != "ordered"
+		setOrder(&s, name == "ordered")
 		s.MaxAttempts = 1000
 		subs = append(subs, s)
 	}

@@ -1,0 +1,7 @@
+//go:build release_this
+
+package main
+
+import "jetmesh/mesh"
+
+func setOrder(s *mesh.Subscription, ordered bool) { s.Unordered = !ordered }
