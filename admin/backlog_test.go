@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -93,6 +94,7 @@ func TestSlotsThatAllHangGetANoticeWithinAMinute(t *testing.T) {
 }
 
 func TestEventsThatWaitForTheirNotesAreNotBlamed(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.write("billing", 10)
 		holder, err := o.Pool.Begin(t.Context())
@@ -119,6 +121,7 @@ func TestEventsThatWaitForTheirNotesAreNotBlamed(t *testing.T) {
 }
 
 func TestFailureGroupNamesTheProcessThatHasAllItsFailures(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		for _, instance := range []string{"shop-1", "shop-2"} {

@@ -34,6 +34,7 @@ func ended(j client.Job) bool { return !j.FinishedAt.IsZero() }
 // begin a job may follow, pause and end it.
 func TestJobTakesThePreviewedSet(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
@@ -114,6 +115,7 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 // A job says how many of those that it replayed have failed again.
 func TestJobSaysHowManyFailedAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})
@@ -149,6 +151,7 @@ func TestJobSaysHowManyFailedAgain(t *testing.T) {
 // Cursors go on with the list that they came from alone.
 func TestCursorOfAnotherFilterIsRefused(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})

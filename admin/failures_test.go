@@ -144,6 +144,7 @@ func TestFailuresUnderAFormerIDCountOnce(t *testing.T) {
 
 func TestBatchesTakeAFailureGroup(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Relay(outbox.RelayConfig{})

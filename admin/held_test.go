@@ -79,6 +79,7 @@ func TestEventsThatWaitFiveMinutesBehindAnotherAlert(t *testing.T) {
 
 func TestOverviewNamesDeadLettersWithoutRows(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {

@@ -26,6 +26,7 @@ func rejectWith503(context.Context, mesh.Delivery[[]byte]) error {
 // Two servers store the same failures, and a third one has seen none of them.
 func TestFailedAgainOutlivesLaterDecisions(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	const n = 520 // more than one part of the stored list
 	env := meshtest.New(t)
 	one, other := serve(t, env), serve(t, env)

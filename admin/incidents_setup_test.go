@@ -115,14 +115,28 @@ func TestHandlerThatMissesAPublishedTypeIsNamedBesideWorkingOnes(t *testing.T) {
 	})
 }
 
+// No process is left that could end the delay of a message.
+func TestRetryThatIsHoursAwayLeavesNoMessage(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		m, _ := o.Handle(returning("mail", mesh.RetryAfter(3*time.Hour, errors.New("the mailbox is full"))))
+		row := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
+		time.Sleep(10 * time.Second)
+		if d, _, err := m.Durable(t.Context(), m.Names.OwnerDurable("mail")); err != nil || d.Lag() != 0 || time.Until(*row.NextRetryAt) < 179*time.Minute {
+			t.Errorf("got %d messages, a retry at %s and %v; want none, and a retry in three hours", d.Lag(), row.NextRetryAt, err)
+		}
+	})
+}
+
 func TestDecisionEndsTheLongDelayOfARetry(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 			if d.Generation > 0 {
 				return nil
 			}
-			return mesh.RetryAfter(24*time.Hour, errors.New("the mailbox is full"))
+			return mesh.RetryAfter(10*time.Minute, errors.New("the mailbox is full"))
 		}))
 		skipped := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
 		replayed := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
@@ -132,7 +146,7 @@ func TestDecisionEndsTheLongDelayOfARetry(t *testing.T) {
 		if err := errors.Join(skipErr, replayErr); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Minute)
+		time.Sleep(6 * time.Minute)
 		o.expectHealth("mail", "healthy ok")
 	})
 }

@@ -34,6 +34,7 @@ import (
 )
 
 func TestHandlersWithoutTheirDatabaseAreAnOutage(t *testing.T) {
+	meshtest.Jobs(t)
 	for text, refusal := range map[string]error{
 		"connection refused": &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED},
 		"wrong password":     &pgconn.PgError{Code: pgerrcode.InvalidPassword, Message: "wrong password"},
@@ -350,6 +351,7 @@ func TestReceiverThatGetsNoAlertIsNamed(t *testing.T) {
 }
 
 func TestOneStuckProcessBesideAWorkingOneIsNamed(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
 		locked, unlock := context.WithCancel(t.Context())
@@ -374,6 +376,7 @@ func TestOneStuckProcessBesideAWorkingOneIsNamed(t *testing.T) {
 }
 
 func TestProcessWithALongJobIsNotStuckWhenAnotherFinishesItsOwn(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
 		for _, takes := range []time.Duration{5 * time.Minute, 90 * time.Second} {

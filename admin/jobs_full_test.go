@@ -136,6 +136,7 @@ func TestJobOfAKilledProcessGoesOn(t *testing.T) {
 
 func TestJobsRefuseAndTellWhy(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails
@@ -210,6 +211,7 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 
 func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails
@@ -269,6 +271,7 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 // A target that fails for good is refused by itself, and does not keep the job from its end.
 func TestJobRefusesATargetThatFailsForGood(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails
@@ -333,6 +336,7 @@ func TestDecisionThatLostIsRefusedWhateverItMatches(t *testing.T) {
 // What a job replays is fixed when it is asked for: what fails later is not of it.
 func TestSetOfAJobIsFixedWhenItIsAskedFor(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails

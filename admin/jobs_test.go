@@ -142,6 +142,7 @@ func awaitHeartbeat(t *testing.T, jobs *jobs.Runner, id string) {
 // A paused job stands where it is, whoever had it, and goes on from there; events are taken oldest first, each once.
 func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails
@@ -197,6 +198,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 // Release 0.1 stored such a job.
 func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails
@@ -242,6 +244,7 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 
 func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails

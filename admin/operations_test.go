@@ -115,6 +115,7 @@ func about(consumer, aggregate string) mesh.Event {
 
 func TestActionsFollowTheStateTable(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	d := openDesk(t, env)
 	env.Relay(outbox.RelayConfig{})

@@ -15,6 +15,7 @@ import (
 
 func TestOverviewNamesASubscriptionThatOnlyRetryForKeepsGoing(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	sub := mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("no answer") })

@@ -167,6 +167,7 @@ func TestDoctorDoesNotWarnOfALongJobAmongQuickOnes(t *testing.T) {
 }
 
 func TestChartsCountPostponedEventsAsRetrying(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
 		o.Handle(mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
@@ -182,6 +183,7 @@ func TestChartsCountPostponedEventsAsRetrying(t *testing.T) {
 }
 
 func TestPostponedEventsAreNoFailuresForMonitors(t *testing.T) {
+	meshtest.Jobs(t)
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
 		_, stop := o.Handle(mesh.Handle(mesh.RawRoute("shipping", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {

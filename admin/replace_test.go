@@ -17,6 +17,7 @@ import (
 
 func TestReplaceEventAndTheConflictsItCauses(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"card"} })
 	env.Relay(outbox.RelayConfig{})

@@ -40,6 +40,7 @@ func allLetters(s *server, query string) (all []client.DeadLetter) {
 
 func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	refuse := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no mailbox")) })
@@ -111,6 +112,7 @@ func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 
 func TestReplayCountsWhatWasHandledMeanwhile(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {

@@ -20,6 +20,7 @@ import (
 //test:race
 func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails
@@ -69,6 +70,7 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 
 func TestJobThatIsCancelledBetweenProcessesKeepsItsCount(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	var h firstFails

@@ -52,7 +52,7 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 	}))
 	t.Cleanup(service.Close)
 
-	first := create(service.URL, "")
+	first := create(service.URL, `,"unordered":true`)
 	stop := runEndpoints(t, env)
 	write("O-1", outbox.StatusDispatched)
 	decide(write("refused", outbox.StatusFailed), "skip")
@@ -67,7 +67,7 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 	remove(first)
 
 	c := newCustomer(t)
-	create(c.URL, `,"ordered":true`)
+	create(c.URL, "")
 	runEndpoints(t, env)
 	want := []string{waiting, write("O-1", outbox.StatusDispatched), write("refused", outbox.StatusDispatched)}
 	c.mu.Lock()
@@ -179,7 +179,7 @@ func TestReturningOwnerResumesWhereTheEndpointStopped(t *testing.T) {
 	o.removeGo(stop)
 	other := o.write("refunds", "good", "1")
 
-	e := o.create(`,"ordered":true`, 201)
+	e := o.create("", 201)
 	stop = runEndpoints(t, o.Env)
 	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
 	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), exhausted, outbox.Action{By: "ann"}); err != nil {
@@ -247,5 +247,5 @@ func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	o.customer.mu.Unlock()
 	stop()
 	o.remove(e)
-	o.create("", 422)
+	o.create(`,"unordered":true`, 422)
 }

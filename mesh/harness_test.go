@@ -177,6 +177,11 @@ func (e *env) handleOn(m *mesh.Mesh, subs ...mesh.Subscription) *process {
 	return p
 }
 
+func unordered(s mesh.Subscription) mesh.Subscription {
+	s.Unordered = true
+	return s
+}
+
 func (p *process) stop() { p.cancel(); <-p.done }
 
 // runError is what Run refuses to start with.

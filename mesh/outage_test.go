@@ -121,7 +121,7 @@ func TestRunWaitsForAServerThatIsAway(t *testing.T) {
 	server.Kill()
 	ctx, cancel := context.WithCancel(t.Context())
 	m := e.mesh(mesh.Config{})
-	m.Handle(orders(fn))
+	m.Handle(unordered(orders(fn)))
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
 	cancel()
@@ -130,7 +130,7 @@ func TestRunWaitsForAServerThatIsAway(t *testing.T) {
 	}
 	// A connection that was closed never comes back.
 	m = e.mesh(mesh.Config{})
-	m.Handle(orders(fn))
+	m.Handle(unordered(orders(fn)))
 	m.Conn().Close()
 	if err := m.Run(t.Context()); !errors.Is(err, nats.ErrConnectionClosed) {
 		t.Errorf("on a closed connection: %v", err)

@@ -125,7 +125,7 @@ func serviceMain(text string) error {
 	sub.AckWait = cmp.Or(s.AckWait, ackWait)
 	sub.Concurrency = max(s.Concurrency, 1)
 	sub.MaxAttempts = s.MaxAttempts
-	m.Handle(sub)
+	m.Handle(unordered(sub))
 	return m.Run(ctx)
 }
 

@@ -43,7 +43,7 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 		}
 		got.Subscriptions[i].Load = nil
 	}
-	if text := fmt.Sprint(got.Subscriptions); text != "[{counter  [*] 10 16 false map[counter-on-orders:[*]] 0 0 0s 30s 23h0m0s 0 false 0 <nil>  []  [] map[] false} {orders books orders [order.cancelled order.placed] 7 16 false map[orders:[order.cancelled order.placed]] 0 0 0s 30s 0s 0 false 0 <nil>  []  [] map[] false}]" || got.Instance != p.Instance() || got.Version == "" || got.Program != "jetmesh" || got.StartedAt.IsZero() {
+	if text := fmt.Sprint(got.Subscriptions); text != "[{counter  [*] 10 16 map[counter-on-orders:[*]] 0 0 0s 30s 23h0m0s 0 false 0 <nil>  []  [] map[] false} {orders books orders [order.cancelled order.placed] 7 16 map[orders:[order.cancelled order.placed]] 0 0 0s 30s 0s 0 false 0 <nil>  []  [] map[] false}]" || got.Instance != p.Instance() || got.Version == "" || got.Program != "jetmesh" || got.StartedAt.IsZero() {
 		t.Errorf("it says %+v", got)
 	}
 	await(t, "both subscriptions to be bound", func() bool {

@@ -148,12 +148,12 @@ func TestDeniedWorkOfHandlersIsLogged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			m.Handle(unordered(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 				if strings.HasPrefix(denied, "mesh.dead") {
 					return mesh.Permanent(errors.New("no"))
 				}
 				return nil
-			}))
+			})))
 			ctx, cancel := context.WithCancel(context.Background())
 			done := make(chan error, 1)
 			go func() { done <- m.Run(ctx) }()

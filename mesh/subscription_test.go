@@ -193,7 +193,7 @@ func TestDurableThatWasMadeForSomethingElseIsRefused(t *testing.T) {
 			"filter_subjects is [mesh.events.orders.>], want [mesh.events.orders.> mesh.replay.orders.>]"},
 		"no filter":          {func(c *config) { c.FilterSubjects = nil }, "filter_subjects is [], want [mesh.events.orders.> mesh.replay.orders.>]"},
 		"other ack policy":   {func(c *config) { c.AckPolicy = jetstream.AckAllPolicy }, "ack_policy is AckAll, want AckExplicit"},
-		"too short ack wait": {func(c *config) { c.AckWait = time.Millisecond }, "ack_wait is 1ms, want 30s"},
+		"too short ack wait": {func(c *config) { c.AckWait = time.Millisecond }, "ack_wait is 1ms, want 10s"},
 		"backoff": {func(c *config) {
 			c.BackOff = []time.Duration{30 * time.Second}
 			c.AckWait = 30 * time.Second

@@ -159,7 +159,7 @@ func TestRunEndsWhenItsConnectionIsClosedForGood(t *testing.T) {
 			consumer = "busy"
 		}
 		m := e.mesh(mesh.Config{})
-		m.Handle(with(mesh.Handle(mesh.RawRoute(consumer, ordered), g.handle), func(s *mesh.Subscription) { s.Concurrency = 1 }))
+		m.Handle(with(unordered(mesh.Handle(mesh.RawRoute(consumer, ordered), g.handle)), func(s *mesh.Subscription) { s.Concurrency = 1 }))
 		ended := make(chan error, 1)
 		go func() { ended <- m.Run(context.Background()) }()
 		await(t, "the durable", func() bool { return e.durable(consumer) != nil })
@@ -207,7 +207,7 @@ func TestClosedConnectionIsMadeAgainAndDeliveryGoesOn(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				m.Handle(orders(fn))
+				m.Handle(unordered(orders(fn)))
 				now.Store(nc)
 				return m.Run(ctx)
 			})

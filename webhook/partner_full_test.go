@@ -28,7 +28,7 @@ func TestAnswerAboutOneEventIsNoEvidenceAgainstTheEndpoint(t *testing.T) {
 		w.WriteHeader(status)
 	})
 	env.Relay(outbox.RelayConfig{})
-	env.Handle(webhook.Owner(webhook.TapConfig{Name: "billing", Consumers: []string{"billing"}, Endpoint: endpoint(r.URL), Mesh: m, MaxAttempts: 1})...)
+	env.Handle(webhook.Owner(webhook.TapConfig{Name: "billing", Consumers: []string{"billing"}, Endpoint: endpoint(r.URL), Mesh: m, MaxAttempts: 1, Unordered: true})...)
 	failsAfter := func(statuses ...string) bool {
 		for _, status := range statuses {
 			e := meshtest.Event("billing")

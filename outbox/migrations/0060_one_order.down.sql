@@ -57,7 +57,7 @@ begin
     return null;
 end $$;
 
-drop function if exists {{schema}}.is_overtaken(name, text, bigint), {{schema}}.awaits_copy(text, text, bigint), {{schema}}.place_in_log(text, text),
+drop function if exists {{schema}}.is_overtaken(boolean, text, bigint), {{schema}}.awaits_copy(text, text, bigint), {{schema}}.place_in_log(text, text),
     {{schema}}.release_debounced(text, text, text, text, bigint), {{schema}}.note_move(text, bigint);
 
 drop index if exists {{schema}}.outbox_after_published, {{schema}}.scheduled_debounced, {{schema}}.topic_scheduled_debounced;

@@ -306,7 +306,8 @@ func (d *delivery) hasRow() bool {
 // only the relay can give tenants their turns. A carried event has no message of its own.
 func (d *delivery) shouldWaitInRow(rec *meshtype.Record) bool {
 	needsRelay := (d.r.sub.FairBy != "" || d.isCarried) && !rec.NextRetryAt.IsZero()
-	return d.hasRow() && (needsRelay || ledger.InOvertime(rec))
+	isLong := rec.NextRetryAt.Sub(rec.UpdatedAt) > bounds.DefaultBackoffCap
+	return d.hasRow() && (needsRelay || isLong || ledger.InOvertime(rec))
 }
 
 // retry stores the failed outcome, and has the event delivered again at the record's next retry time.

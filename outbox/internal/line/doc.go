@@ -33,7 +33,7 @@
 //   - A process is killed: NATS redelivers its messages after AckWait, and they return to their rows. The next message
 //     says so, and its events then record their starts. So a handler that kills its process is found in a run too.
 //   - The relay is killed: the rows rebuild the lines. A head that was sent already is a duplicate, and the line waits for
-//     the outcome of the stored message.
+//     the outcome of the stored message. The relay looks up the messages that are too old for that.
 //   - NATS loses a message or an outcome: only the head's row names the message, so only the head is sent again.
 //     If the stream has dropped the message, a process may still have it, so the line first waits for twice AckWait.
 //   - An operator skips or replays a head whose retry is not due: the line goes on at once. Otherwise the handler may be

@@ -1,8 +1,8 @@
 package line
 
-// PlaceBehindCopies serves up to $1 lines with a written event that has waited for copies, and now has them. It deals the
-// places of the line's waiting events and of those copies out again, in the log's order. So a copy only ever moves forward.
-// It returns those lines.
+// PlaceBehindCopies serves and returns up to $1 lines with a written event that has waited for copies, and now has them.
+// Each waiting event goes behind its copies, and behind the earlier written events. The rows between move forward, even if
+// they are on their way already: a waiting event may have committed after them.
 const PlaceBehindCopies = `
 with waiting as materialized (
 	select p.seq, p.consumer, p.aggregate_type, p.aggregate_id, ` + placeOfP + ` as place, p.after_published,
@@ -10,30 +10,44 @@ with waiting as materialized (
 	from ` + markedRows + ` where p.tracked_status = 'held'
 ),
 lines as materialized (
-	select consumer, aggregate_type, aggregate_id, min(place) as first, max(after_published) as below
+	select consumer, aggregate_type, aggregate_id, min(place) as first
 	from waiting group by consumer, aggregate_type, aggregate_id having not bool_and(waits_on) limit $1
 ),
 members as (
-	select r.consumer, r.aggregate_type, r.aggregate_id, w.seq, w.place, w.after_published as in_log, w.waits_on
+	select r.*, w.seq, w.place, true as is_waiting, w.waits_on, false as is_copy, w.after_published as in_log
 	from lines r join waiting w using (consumer, aggregate_type, aggregate_id)
 	union all
-	select r.consumer, r.aggregate_type, r.aggregate_id, c.*, false from lines r, lateral (
-		select p.seq, ` + placeOfP + ` as place, (select e.seq from {{schema}}.topic_event e where e.event_type = p.event_type and e.position = p.log_position limit 1) as in_log
-		from {{schema}}.outbox p
+	select r.*, p.seq, p.place, false, false, p.log_position is not null,
+		(select e.seq from {{schema}}.topic_event e where e.event_type = p.event_type and e.position = p.log_position limit 1)
+	from lines r, lateral (
+		(select p.seq, ` + placeOfP + ` as place, p.event_type, p.log_position ` + trackedInLineOfR + ` and ` + placeOfP + ` > r.first
+			and (p.tracked_status <> 'held' or p.after_published is null)` + inPlaceOrder + `)
+		union all
+		(select p.seq, p.seq, p.event_type, p.log_position from {{schema}}.outbox p
 		where p.aggregate_id = any(array[r.aggregate_id]) and p.seq > r.first and ` + joinsLineOfR + `
-			and case when p.log_position is not null then p.status = 'pending' and coalesce(p.tracked_status, 'pending') in ('pending', 'held') end
-		order by p.aggregate_id, p.seq offset 0) c
-	where c.place > r.first and c.in_log < r.below
+			and case when p.tracked_status is null then p.status in ('pending', 'dispatching') end
+		order by p.aggregate_id, p.seq)) p
+),
+ranked as (
+	select *, case when is_waiting then greatest(
+		max(place) over (partition by consumer, aggregate_type, aggregate_id, in_log is null order by in_log),
+		max(place) over (partition by consumer, aggregate_type, aggregate_id, is_copy order by seq)) else place end as rank
+	from members
 ),
 dealt as materialized (
-	select unnest(array_agg(seq order by in_log)) as seq, unnest(array_agg(place order by place)) as place, unnest(array_agg(waits_on order by in_log)) as waits_on
-	from members group by consumer, aggregate_type, aggregate_id
+	select * from (
+		select unnest(array_agg(seq order by rank, is_waiting, in_log)) as seq, unnest(array_agg(place order by place)) as place,
+			unnest(array_agg(place order by rank, is_waiting, in_log)) as former, unnest(array_agg(waits_on order by rank, is_waiting, in_log)) as waits_on,
+			unnest(array_agg(is_waiting order by rank, is_waiting, in_log)) as is_waiting
+		from ranked group by consumer, aggregate_type, aggregate_id) d
+	where place <> former or is_waiting and not waits_on
 ),
 placed as (
-	update {{schema}}.outbox o set tracked_status = 'held', updated_at = now(), (place, after_published) = (
+	update {{schema}}.outbox o set tracked_status = case when o.status = 'pending' and coalesce(o.tracked_status, 'pending') = 'pending'
+			then 'held' else coalesce(o.tracked_status, o.status) end, (place, after_published) = (
 		select nullif((d -> 0)::bigint, o.seq), case when (d -> 1)::boolean then o.after_published end
 		from (select (select jsonb_object_agg(seq, jsonb_build_array(place, waits_on)) from dealt) -> o.seq::text offset 0) x (d))
-	where o.seq = any(array(select seq from dealt)) and case when o.status = 'pending' then true end
+	where o.seq = any(array(select seq from dealt)) and case when o.status in ('pending', 'dispatching', 'failed') then true end
 )
 select consumer, aggregate_type, aggregate_id from lines`
 

@@ -282,3 +282,28 @@ func TestReplayThatAMoveCopiesGoesOn(t *testing.T) {
 		e.expectAllInOrder()
 	})
 }
+
+// The rows are as a killed relay leaves them.
+func TestHeadIsNotSentAgainAfterTheDedupeWindow(t *testing.T) {
+	onFakeTime(t, func(t *testing.T, e *env) {
+		e.must(e.mesh.Place(t.Context(), e.subscription()))
+		e.write("a", 3)
+		stop := e.relay()
+		e.awaitRows(`status = 'dispatching'`, 1)
+		stop()
+		_, err := e.Pool.Exec(t.Context(), `update mesh.outbox set status = 'pending', tracked_status = null, stream_seq = null, published_at = null;
+			update mesh.meta set relay_low = 0`)
+		e.must(err)
+		stream, err := e.mesh.Events(t.Context())
+		e.must(err)
+		time.Sleep(stream.CachedInfo().Config.Duplicates + time.Minute)
+		e.write("a", 2)
+		e.relay()
+		time.Sleep(10 * time.Second)
+		if info, err := stream.Info(t.Context()); err != nil || info.State.Msgs != 1 {
+			t.Fatalf("got %+v, %v; want the line's one message", info, err)
+		}
+		e.handle()
+		e.expectAllInOrder()
+	})
+}

@@ -18,6 +18,8 @@ type lines struct {
 	*reader
 	open    atomic.Bool  // the outcomes that were stored before the session are applied
 	backlog atomic.Int64 // about how many lines are woken or ready
+	// deals changes whenever an unsettled row may have appeared before a line's from. It is odd while places are dealt out.
+	deals atomic.Uint64
 
 	all        map[line.Key]*lineState
 	ready      []*lineState        // their message has ended, and the next may leave
@@ -50,6 +52,7 @@ type lineState struct {
 
 	inTable  bool   // the line may have rows that are not in the queue
 	from     int64  // the rows before this place are settled; 0 if that is not known
+	deals    uint64 // at the latest probe; from holds only while that is current
 	answered uint64 // the stream sequence of the previous message, if that was answered
 	mustHold bool   // a scan would find one of the queued rows again and again
 	isReady  bool

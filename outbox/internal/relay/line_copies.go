@@ -22,6 +22,7 @@ func (l *lines) noteHeld() {
 	l.mu.Lock()
 	l.heldAt = time.Now()
 	l.mu.Unlock()
+	l.deals.Add(2)
 	l.wake.topics.Notify()
 	l.wakeCopies.Send()
 }
@@ -58,7 +59,10 @@ func (c *lineChecker) placeBehindCopies(ctx context.Context) (waiting bool, err 
 			return err
 		})
 		batch.Queue(c.cfg.Schema.SQL(line.SelectAnyWaiting)).QueryRow(func(row pgx.Row) error { return row.Scan(&waiting) })
-		if err := c.lease.commit(ctx, batch); err != nil {
+		c.deals.Add(1)
+		err := c.lease.commit(ctx, batch)
+		c.deals.Add(1)
+		if err != nil {
 			return false, fmt.Errorf("put written events behind published ones: %w", err)
 		}
 		c.wakeLines(ctx, served)

@@ -193,7 +193,7 @@ const (
 func (l *lines) probe(ctx context.Context, plans []*plan) error {
 	var probes []*line.Probe
 	var asked, untracked []string
-	low, now := l.low.Load(), time.Now()
+	low, now, deals := l.low.Load(), time.Now(), l.deals.Load()
 	for _, p := range plans {
 		ln := p.line
 		c := l.consumer(ln.key.Consumer)
@@ -201,6 +201,10 @@ func (l *lines) probe(ctx context.Context, plans []*plan) error {
 		if c.untracked && !ln.inTable {
 			continue
 		}
+		if ln.deals != deals || deals%2 == 1 {
+			ln.from = 0
+		}
+		ln.deals = deals
 		p.probe = &line.Probe{Key: ln.key, From: ln.from, Limit: l.runLimit(c) + 1, UnknownUpTo: c.unknownUpTo}
 		probes = append(probes, p.probe)
 		if now.Sub(c.checkedAt) >= trackedFor && c.unknownUpTo < max(low, 1) && !l.hasUnofferedRows(ln.key.Consumer) {
@@ -218,6 +222,9 @@ func (l *lines) probe(ctx context.Context, plans []*plan) error {
 		if err := l.db.Send(ctx, batch); err != nil {
 			return fmt.Errorf("look for earlier events: %w", err)
 		}
+	}
+	if l.deals.Load() != deals && slices.ContainsFunc(probes, func(p *line.Probe) bool { return p.From > 0 }) {
+		return l.probe(ctx, plans)
 	}
 	for _, consumer := range untracked {
 		l.consumer(consumer).untracked = true
@@ -351,6 +358,8 @@ func (l *lines) sendable(p *plan, loaded map[int64]*item, unreadFrom int64) (ite
 			l.consumer(ln.key.Consumer).runLimit = 1
 			return items, false
 		case it == nil, !it.publishable && (it.tracked == "" || it.tracked == store.StatusSkipped), it.line() != ln.key:
+			l.dequeue(ln, row.Seq)
+		case it.event.Sequence > row.Seq && row.Place == row.Seq: // the queue knows no places, and the probe has not reached this one
 			l.dequeue(ln, row.Seq)
 		case it.publishable && it.due:
 			it.event.Sequence = min(it.event.Sequence, row.Place) // a copy may have moved forward since it was read

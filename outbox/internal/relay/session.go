@@ -224,6 +224,9 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.markOldHeads(ctx, front, routes, publisher); err != nil {
+		return nil, err
+	}
 	fair := s.newFairness(ctx, routes, publisher, topics)
 	reader := &reader{session: s, readProgress: front, routes: routes, watcher: watcher, publisher: publisher, fair: fair, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}

@@ -79,6 +79,7 @@ func (p pair) failOver() {
 
 func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	p := newPair(t)
 	p.exec(p.Pool, `create table effect (n int)`)
 	// The standby has pending copies of run 0 for one subscriber, and unnumbered events for the other.

@@ -60,6 +60,7 @@ func (e *env) copyID(n int) string {
 func (e *env) operator() outbox.Operator { return outbox.Operator{DB: e.Pool, Mesh: e.mesh} }
 
 func TestOnlyAHandledCopyGivesUpItsPayload(t *testing.T) {
+	meshtest.Jobs(t)
 	e, ctx := newSharingEnv(t), t.Context()
 	e.relay()
 	e.Handle(mesh.Handle(mesh.Route[int]{Consumer: "mail", Type: "placed"}, func(_ context.Context, d mesh.Delivery[int]) error {

@@ -103,7 +103,9 @@ func (l *priceList) expect(want map[string][]int) {
 	defer l.mu.Unlock()
 	for product, prices := range want {
 		if !slices.Equal(l.handled[product], prices) {
-			l.t.Errorf("%s: handled %v, want %v", product, l.handled[product], prices)
+			rows := fixture.Scan[string](l.t, l.Env, `select string_agg(format('%s: seq %s, place %s, position %s', convert_from(payload, 'UTF8'), seq, place, log_position),
+				'; ' order by seq) from mesh.outbox where aggregate_id = $1`, product)
+			l.t.Errorf("%s: handled %v, want %v, of the rows %s", product, l.handled[product], prices, rows)
 		}
 	}
 }

@@ -230,7 +230,7 @@ func TestTapThatIsDownWhileTheStreamIsTrimmedMissesNothing(t *testing.T) {
 				return nil
 			}))
 			tap.Unordered = !ordered
-			m, _ := env.Handle(fixture.PlainHandler("orders"))
+			m, _ := env.Handle(meshtest.Unordered(fixture.PlainHandler("orders")))
 			requireNoError(t, m.Place(t.Context(), tap))
 			env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
 			for range 6 {

@@ -193,7 +193,7 @@ func TestEventTooLargeForALeafNodeFails(t *testing.T) {
 			if err != nil || len(letters) != 2 {
 				t.Fatalf("got %d dead letters and %v, want 2", len(letters), err)
 			}
-			letter := letters[slices.IndexFunc(letters, func(d mesh.DeadLetter) bool { return d.EventID == last })]
+			letter := letters[slices.IndexFunc(letters, func(d mesh.DeadLetter) bool { return d.Event.ID == last })]
 			must(operator.ReplayDead(t.Context(), letter.Seq, outbox.Action{By: "ann", Reason: "moved to the hub"}))(t)
 			l.await(last, outbox.StatusDispatched)
 			if l.handledBytes(last) != 2<<20 || l.handledBytes(large) != 0 {
