@@ -87,12 +87,28 @@ func (w *world) checkReplacement(e *event, replaced bool) (before *event) {
 		w.fail("debounce", "writer", "%s is told replaced=%t, with the id %s", e.Mark, replaced, e.id)
 	}
 	for _, o := range earlier {
-		waits := o.void == "" && time.Until(o.notBefore) > time.Second+w.settings.duration("skew").Abs()
+		waits := o.void == "" && time.Until(o.notBefore.Add(-o.early)) > time.Second+w.settings.duration("skew").Abs()
 		if waits && w.checks("debounce", w.isExcused(o), e.Mark, o.Mark) && o != before && !w.isReplaced(o) && (o.cancelTx == nil || o.cancelTx.ended) {
 			w.fail("debounce", "writer", "%s has not replaced %s, which waits until %s", e.Mark, o.Mark, w.clock(o.notBefore))
 		}
 	}
 	return before
+}
+
+// noteReleases notes that a later event may have ended the wait of its aggregate's debounced events.
+func (w *world) noteReleases(later *event) {
+	for o := range *stateOf[debounced](w) {
+		related := o.consumer == later.consumer || o.consumer == "" || later.consumer == ""
+		if related && o.outbox == later.outbox && o.Aggregate == later.Aggregate && len(later.inOrder) > 0 {
+			o.early = max(o.early, time.Until(o.notBefore)+max(w.settings.duration("skew"), 0))
+		}
+	}
+}
+
+// isReleasable reports whether e is debounced, and no other transaction can have locked it.
+func (w *world) isReleasable(e *event) bool {
+	touched := len(e.lockedBy) > 0 || slices.ContainsFunc(w.events, func(o *event) bool { return o != e && o.id == e.id && o.committed.IsZero() })
+	return !(*stateOf[debounced](w))[e].IsZero() && !touched
 }
 
 // debouncedLike returns the debounced events with e's outbox, recipient and aggregate.

@@ -42,6 +42,10 @@ var oldFaults = []oldFault{
 		{"outbox/replace.go", "r.row.Status != StatusSkipped {", "!FAULT && @"}}},
 	{"an event keeps its number although another commits first", "event-is-written-first-and-commits-last", [][3]string{
 		{"outbox/migrations/0060_one_order.up.sql", "not moves and behind is null", "SQL_FAULT or @"}}},
+	{"a written event does not wait for a published one", "write-follows-a-publish", [][3]string{
+		{"outbox/migrations/0060_one_order.up.sql", "has_topics then", "not SQL_FAULT and @"}}},
+	{"a later event leaves a debounced one waiting", "event-follows-a-debounced-one", [][3]string{
+		{"outbox/migrations/0060_one_order.up.sql", "has_debounced and current_setting", "not SQL_FAULT and @"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
 		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
 	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{

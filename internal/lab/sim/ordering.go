@@ -18,6 +18,7 @@ var ordering = feature{
 	next:     map[string]string{"exhausted": "reorder", "retrying": "reorder"},
 	atRest:   checkLastRuns,
 	situations: []situation{
+		{name: "mixed", needs: "topics", lines: "subscribe orders type=created from=now; wait 2s; publish {new} agg=1; write {new} to=orders agg=1"},
 		{name: "released", needs: "failures", lines: "reorder ordered=yes; {emit} script=poison; {emit}; until {mark} exhausted; wait 6s; reorder ordered=no; wait 11s"},
 	},
 }
@@ -69,7 +70,7 @@ func checkOrder(w *world, f *facts) {
 	for _, r := range w.readers {
 		for _, a := range w.events {
 			for _, b := range w.events {
-				if precedes(a, b) {
+				if precedes(a, b) || w.precedesOtherKind(r, a, b) {
 					checkPair(w, f, r, a, b)
 				}
 			}
@@ -84,6 +85,23 @@ func precedes(a, b *event) bool {
 		(a.committed.Before(b.written) || a.nth > 0 && a.nth < b.nth)
 }
 
+const selectInOrder = `select ordered_consumers || array(
+	select consumer || ' ' || event_type from mesh.topic_subscriber where not removed and consumer = any(ordered_consumers)) from mesh.meta`
+
+// precedesOtherKind is precedes for a written and a published event, or for a debounced one and a later one. The promise
+// holds for a subscriber whose order and topics the later event's outbox knows.
+func (w *world) precedesOtherKind(r *reader, a, b *event) bool {
+	gets := func(e *event) bool {
+		if e.consumer == "" {
+			return slices.Contains(b.inOrder, r.name+" "+e.kind)
+		}
+		return e.consumer == r.name && slices.Contains(b.inOrder, r.name)
+	}
+	differ := a.notBefore.IsZero() && a.consumer != b.consumer || w.isReleasable(a)
+	return differ && r.source == "" && gets(a) && gets(b) && a.void == "" && b.void == "" && a.outbox == b.outbox && a.Aggregate == b.Aggregate &&
+		a.parent == nil && b.notBefore.IsZero() && (a.committed.Before(b.written) || a.nth > 0 && a.nth < b.nth) && !w.rebuilt()
+}
+
 func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	runsA, runsB := f.runsOf(r.name, a.Mark), f.runsOf(r.name, b.Mark)
 	keepsPlace := r.excused[a.Mark] == "" || r.excused[a.Mark] == wasEdited && r.holds && b.committed.Sub(b.written) < time.Millisecond
@@ -91,7 +109,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 		return
 	}
 	first, second := runsA[0], runsB[0]
-	if r.name != "hook" && w.checks("sequence", a.consumer != "" && (first.Edited || second.Edited), r.name, a.Mark, b.Mark) && first.sequence >= second.sequence {
+	if r.name != "hook" && precedes(a, b) && w.checks("sequence", a.consumer != "" && (first.Edited || second.Edited), r.name, a.Mark, b.Mark) && first.sequence >= second.sequence {
 		w.fail("sequence", r.name, "%s committed before %s, but has the number %d, and the other %d", a.Mark, b.Mark, first.sequence, second.sequence)
 	}
 	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) {

@@ -20,7 +20,7 @@ func checkEffects(w *world, f *facts) {
 				w.fail("unwanted", r.name, "it got %s at %s, but %s", e.Mark, w.clock(runs[0].began), cmp.Or(e.void, "it did not ask for that"))
 			}
 			w.checks("early", false, r.name, e.Mark)
-			if skew := max(w.settings.duration("skew"), 0); runs[0].began.Add(skew).Before(e.notBefore.Truncate(time.Millisecond)) {
+			if early := max(w.settings.duration("skew"), e.early); runs[0].began.Add(early).Before(e.notBefore.Truncate(time.Millisecond)) {
 				w.fail("early", r.name, "it got %s at %s, before %s", e.Mark, w.clock(runs[0].began), w.clock(e.notBefore))
 			}
 			checkOnce(w, f, r, e)

@@ -69,13 +69,27 @@ func (w *world) subscriberDuty(f *facts, consumer string, e *event) (d duty) {
 		switch {
 		case r.ends:
 			d = min(d, may)
-		case r.sure && secure && kept && e.entered().After(start):
+		case r.sure && secure && kept && e.entered().After(start) && !w.mayBeWithheld(f, consumer, r, e):
 			d = shall
 		case e.entered().After(r.from.Add(-slack)), !e.notBefore.IsZero(), w.wipedSince(r.asked), w.rebuilt(), w.mayBeLoggedAfter(e.outbox, r.from.Add(-slack)):
 			d = max(d, may)
 		}
 	}
 	return d
+}
+
+// mayBeWithheld reports whether e is in a type's history of which some event precedes one of another type.
+func (w *world) mayBeWithheld(f *facts, consumer string, added registration, e *event) bool {
+	r := w.reader(consumer)
+	if r == nil || added.fromNow || !w.isOrdered(r) {
+		return false
+	}
+	published := filter(w.events, func(o *event) bool { return o.consumer == "" && o.outbox == e.outbox })
+	return slices.ContainsFunc(published, func(a *event) bool {
+		return a.kind == e.kind && slices.ContainsFunc(published, func(b *event) bool {
+			return b.kind != a.kind && b.Aggregate == a.Aggregate && w.mayCatchUp(f, r, a, b) && w.mayCatchUp(f, r, a, &event{kind: b.kind, committed: e.committed})
+		})
+	})
 }
 
 // timesAskedAgain counts how often an operator has subscribed a consumer anew from before an event whose copy may have

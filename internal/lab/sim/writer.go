@@ -31,12 +31,13 @@ type event struct {
 	committed time.Time // zero until then
 	nth       int       // its place in the order of commits, if a line has written it; several commit at one instant
 	notBefore time.Time
-	early     time.Duration // how long before notBefore a fast database clock makes the event due
+	early     time.Duration // how long before notBefore a fast database clock, or a later event, makes the event due
 	void      string        // why nobody may get it
 	refused   bool          // its writer got a TakenError
 	tx        *openTx
 	lockedBy  []*openTx // the transactions that have tried to cancel the debounced event
 	cancelTx  *openTx   // the latest transaction that has cancelled the debounced event
+	inOrder   []string  // the ordered consumers, and their types as "consumer type", that its outbox knew at its write
 	parent    *event    // the handler of orders writes it when it handles the parent
 }
 
@@ -116,6 +117,9 @@ func (w *world) write(l line, consumer string) bool {
 		if err == nil {
 			w.checkKey(e, existed)
 		}
+		if err == nil && !e.refused {
+			err = tx.QueryRow(ctx, selectInOrder).Scan(&e.inOrder)
+		}
 		return err
 	}, func() {
 		e.committed = time.Now()
@@ -125,6 +129,8 @@ func (w *world) write(l line, consumer string) bool {
 			e.void = "its key was taken"
 		} else if !e.notBefore.IsZero() {
 			w.acted("scheduling")
+		} else {
+			w.noteReleases(e)
 		}
 		if e.outbox != w.databases[0] {
 			w.acted("outboxes")
