@@ -78,16 +78,12 @@ func debounceKey(e *mesh.Event) string {
 // writeDebounced is [Schema.writeNew] for events of which some are debounced. Each of those takes a statement. They run
 // in the order of their keys, so that two calls cannot deadlock.
 func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
-	plain := &writeInput{to: in.to, largest: in.largest, indexByID: map[string]int{}}
 	var plainAt, debouncedAt []int
 	for i, e := range in.events {
 		if _, debounced := in.debounces[i]; debounced {
 			debouncedAt = append(debouncedAt, i)
 			continue
 		}
-		plain.indexByID[e.ID] = len(plainAt)
-		plain.events = append(plain.events, e)
-		plain.headers = append(plain.headers, in.headers[i])
 		plainAt = append(plainAt, i)
 	}
 	// A write may join a waiting event whose key is the aggregate's id or the explicit key alone, so the order begins with that.
@@ -101,23 +97,55 @@ func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, no
 			cmp.Compare(in.debounces[i].Key, in.debounces[j].Key))
 	})
 	written := make([]Written, len(in.events))
+	before := in.countBeforeDebounced(plainAt, debouncedAt)
+	if err := s.writePlain(ctx, d, in, plainAt[:before], written, notify); err != nil {
+		return nil, err
+	}
 	for _, i := range debouncedAt {
 		var err error
 		if written[i], err = s.debounce(ctx, d, in, i); err != nil {
 			return nil, err
 		}
 	}
-	if len(plainAt) > 0 {
-		others, err := s.writeNew(ctx, d, plain, notify)
-		in.relayAsleep = plain.relayAsleep
-		if err != nil {
-			return nil, err
-		}
-		for n, i := range plainAt {
-			written[i] = others[n]
-		}
+	if err := s.writePlain(ctx, d, in, plainAt[before:], written, notify); err != nil {
+		return nil, err
 	}
 	return written, nil
+}
+
+// countBeforeDebounced returns how many of the plain events must be written first, because a debounced event of their
+// aggregate follows them. A later event would end its wait.
+func (in *writeInput) countBeforeDebounced(plainAt, debouncedAt []int) (count int) {
+	aggregate := func(i int) [2]string { return [2]string{in.events[i].AggregateType, in.events[i].AggregateID} }
+	last := map[[2]string]int{}
+	for _, i := range debouncedAt {
+		last[aggregate(i)] = max(last[aggregate(i)], i)
+	}
+	for n, i := range plainAt {
+		if i < last[aggregate(i)] {
+			count = n + 1
+		}
+	}
+	return count
+}
+
+// writePlain writes the events with the given indexes, and puts their results into written.
+func (s Schema) writePlain(ctx context.Context, d driver, in *writeInput, at []int, written []Written, notify bool) error {
+	if len(at) == 0 {
+		return nil
+	}
+	plain := &writeInput{to: in.to, largest: in.largest, indexByID: map[string]int{}}
+	for n, i := range at {
+		plain.indexByID[in.events[i].ID] = n
+		plain.events = append(plain.events, in.events[i])
+		plain.headers = append(plain.headers, in.headers[i])
+	}
+	others, err := s.writeNew(ctx, d, plain, notify)
+	in.relayAsleep = in.relayAsleep || plain.relayAsleep
+	for n := range others {
+		written[at[n]] = others[n]
+	}
+	return err
 }
 
 func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (Written, error) {

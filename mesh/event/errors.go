@@ -68,7 +68,7 @@ func (e *PostponedError) Unwrap() error { return e.Err }
 // Postpone wraps a handler's error to delay the event without counting an attempt. Use it for a planned wait, since
 // it raises no alert. The event is redelivered after d, which is clamped to between 0 and 24
 // hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as postponed with
-// err. The later events of its aggregate wait too, unless the subscription is Unordered.
+// err. The later events of its aggregate wait too, and alert after five minutes, unless the subscription is Unordered.
 // [Permanent] around a postponement cancels it. A nil err postpones the event too.
 func Postpone(d time.Duration, err error) error {
 	if err == nil {

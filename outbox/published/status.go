@@ -80,7 +80,7 @@ func (e *Event) Counts() (counts []Count) {
 }
 
 var selectStatuses = `
-select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
+select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(` + topiclog.IsPassed + `, false),
 	coalesce(o.id::text, ''),
 	coalesce(o.seq, 0), coalesce(o.status, ''), (o.status = 'pending' and o.tracked_status = 'held') is true,
 	coalesce(o.unowned, false), coalesce(o.retry_count, 0), o.next_retry_at,

@@ -47,23 +47,24 @@ func isUnanswered(err error) bool {
 }
 
 // selectOvertaken returns the overtaken events among $1, each with its owner. $2 and $3 are the [orderedOwners]. It reads
-// each aggregate's later events once, since all of $1 may belong to one aggregate. "offset 0" fixes the indexes.
+// each aggregate's latest events once, since all of $1 may belong to one aggregate. "offset 0" fixes the indexes.
 const selectOvertaken = `
 with owners as materialized (select * from unnest($2::text[], $3::text[]) o (consumer, subscription)),
 aggregates as (
-	select subscription, aggregate_type, aggregate_id, min(seq) as first, array_agg(id) as ids, array_agg(seq) as seqs
+	select subscription, aggregate_type, aggregate_id, array_agg(id) as ids, array_agg(place) as places
 	from unnest($1::uuid[]) t (id),
-		lateral (select seq, consumer, aggregate_type, aggregate_id from {{schema}}.outbox o where o.id = t.id offset 0) o
+		lateral (select coalesce(place, seq) as place, consumer, aggregate_type, aggregate_id from {{schema}}.outbox o where o.id = t.id offset 0) o
 	join owners using (consumer) group by 1, 2, 3
 )
 select e.id::text, a.subscription from aggregates a, lateral (
-	select seq from (
-		select seq, consumer, aggregate_type, status from {{schema}}.outbox o
-		where o.aggregate_id = a.aggregate_id and o.seq > a.first order by seq desc offset 0) o
-	where o.status = 'dispatched' and o.aggregate_type = a.aggregate_type
-		and o.consumer = any(array(select consumer from owners where subscription = a.subscription))
-	order by seq desc limit 1) handled, unnest(a.ids, a.seqs) e (id, seq)
-where e.seq < handled.seq`
+	select max(place) as place from (
+		select place from (
+			select coalesce(place, seq) as place, consumer, aggregate_type, status from {{schema}}.outbox o
+			where o.aggregate_id = any(array[a.aggregate_id]) order by aggregate_id desc, seq desc offset 0) o
+		where o.status = 'dispatched' and o.aggregate_type = a.aggregate_type
+			and o.consumer = any(array(select consumer from owners where subscription = a.subscription))
+		limit 100) o) handled, unnest(a.ids, a.places) e (id, place)
+where e.place < handled.place`
 
 // findOvertaken reports for each target whether it is an overtaken event of this outbox, or its owner's dead letter.
 func (s *Handlers) findOvertaken(ctx context.Context, owners orderedOwners, targets []jobs.Target) ([]bool, error) {

@@ -31,7 +31,7 @@ type Topic struct {
 	// Removed means that an operator has unsubscribed the consumer, and keeps a handler from subscribing again.
 	Removed bool `json:"removed,omitempty"`
 	// ChangedAt is the time of an operator's latest change, and zero if only handlers have registered the type. When it
-	// advances, relays move the subscriber's position in the log to Start.
+	// advances, relays move the subscriber's position in the log to Start, but back only if Start is earlier than before.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
 	// InOrder makes a relay withhold the history since Start, if it would follow newer events of the same aggregates.
 	InOrder bool `json:"inOrder,omitempty"`

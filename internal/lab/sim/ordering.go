@@ -18,7 +18,7 @@ var ordering = feature{
 	next:     map[string]string{"exhausted": "reorder", "retrying": "reorder"},
 	atRest:   checkLastRuns,
 	situations: []situation{
-		{name: "mixed", needs: "topics", lines: "subscribe orders type=created from=now; wait 2s; publish {new} agg=1; write {new} to=orders agg=1"},
+		{name: "mixed", needs: "topics", lines: "subscribe mail type=created from=now; wait 2s; publish {new} agg=1; write {new} to=mail agg=1"},
 		{name: "released", needs: "failures", lines: "reorder ordered=yes; {emit} script=poison; {emit}; until {mark} exhausted; wait 6s; reorder ordered=no; wait 11s"},
 	},
 }

@@ -98,7 +98,7 @@ select e.id::text, e.position is null, now() < ` + knownBy + `, coalesce(s.consu
 	case when o.id is not null then ` + rowState + `
 		when s.removed or e.numbered_at < s.start_at or s.consumer is null then ''
 		when e.content_type = '` + mesh.ErasedContentType + `' then '` + Skipped + `'
-		when e.position <= s.place then '` + Purged + `' else '` + Waiting + `' end, ` + rowColumns + `
+		when ` + topiclog.IsPassed + ` then '` + Purged + `' else '` + Waiting + `' end, ` + rowColumns + `
 from ` + ids + ` cross join lateral (select * from {{schema}}.topic_event where id = asked.id offset 0) e
 	left join lateral (select * from {{schema}}.topic_subscriber where event_type = e.event_type offset 0) s on true
 	left join ` + topiclog.CopyOf + ` o on true

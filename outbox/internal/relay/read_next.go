@@ -160,6 +160,7 @@ func (r *reader) skip(ctx context.Context) error {
 	for consumer := range r.lines.consumers { // the skipped rows may have failed
 		r.lines.doubt(consumer)
 	}
+	r.lines.noteHeld() // or may wait for a copy
 	for _, s := range stops {
 		r.cursor = s.Previous
 		if s.Publish {

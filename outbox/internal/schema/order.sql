@@ -39,7 +39,8 @@ begin
 end $$;
 
 -- Whether a subscriber has yet to get a copy of one of the aggregate's published events below a seq. Copies are made in order,
--- so the latest such event tells. The search ends at the position up to which the subscriber has all its copies.
+-- so the latest such event tells. The search ends at the position up to which the subscriber has all its copies, and after 100
+-- events it assumes the worst.
 create function {{schema}}.awaits_copy(subscriber text, aggregate text, below bigint) returns boolean language plpgsql stable set search_path = pg_catalog, pg_temp as $$
 begin
     return (
@@ -49,9 +50,10 @@ begin
                 where s.place < (select last_position from {{schema}}.topic t where t.event_type = s.event_type)), 9223372036854775807) as copied
             from {{schema}}.topic_subscriber s where s.consumer = $1 and not s.removed having count(*) > 0) s,
         lateral (
-            select e.position from {{schema}}.topic_event e
-            where e.aggregate_id = any(array[$2]) and e.seq < $3 and case when e.position <= s.copied then true else e.event_type = any(s.types) end
-            order by e.aggregate_id desc, e.seq desc limit 1) e) is true;
+            select e.position from (
+                select e.position, e.event_type, row_number() over (order by e.aggregate_id desc, e.seq desc rows current row) as n from {{schema}}.topic_event e
+                where e.aggregate_id = any(array[$2]) and e.seq < $3 order by e.aggregate_id desc, e.seq desc limit 100) e
+            where e.position <= s.copied or e.event_type = any(s.types) or e.n = 100 limit 1) e) is true;
 end $$;
 
 -- The after_published of a written event that is being committed, or null. Above read committed, a published event may be invisible.
@@ -68,11 +70,12 @@ end $$;
 -- Ends the wait of an aggregate's debounced events, as far as an ordered subscriber gets both them and a later event. A null
 -- subscriber means that the later one is published. command is its cmin: what this transaction has debounced after it, waits on.
 create function {{schema}}.release_debounced(subscriber text, later_type text, of_type text, of_id text, command bigint) returns boolean language plpgsql
-    set search_path = pg_catalog, pg_temp set lock_timeout = 1 as $$
+    set search_path = pg_catalog, pg_temp set lock_timeout = 0 as $$
 declare
+    ordered constant text[] := (select ordered_consumers from {{schema}}.meta);
     readers constant text[] := array(
         select c from (select $1 where $1 is not null union all select consumer from {{schema}}.topic_subscriber where $1 is null and event_type = $2 and not removed) r (c)
-        where c = any((select ordered_consumers from {{schema}}.meta)::text[]));
+        where c = any(ordered) or exists (select from {{schema}}.tap where source = c and consumer = any(ordered)));
     keep_seq constant text := coalesce(current_setting('jetmesh.keep_seq', true), '');
     waiting record;
     behind bigint;
@@ -90,11 +93,17 @@ begin
         where case when written_by::text::bigint > $5 and age(writer) between -1000000 and 0 then not {{schema}}.is_own_row(writer, now()) else true end
         order by not_before, write_order
     loop
-        behind := {{schema}}.place_in_log(waiting.consumer, $4);
-        -- The relay may be moving a due event. Any other lock is that of a writer, who replaces the event, and commits later.
-        perform set_config('lock_timeout', case when waiting.not_before <= clock_timestamp() then '300' else '1' end, true),
-            set_config('jetmesh.keep_seq', 'on', true), set_config('search_path', '"$user", public, pg_temp', true);
         begin
+            -- Wait for another commit that releases, and for a relay that moves a due event. Any other lock is that of a writer,
+            -- who replaces the event and commits later.
+            perform set_config('lock_timeout', '500', true);
+            perform pg_advisory_xact_lock('{{schema}}.scheduled'::regclass::oid::int, 1);
+            perform set_config('lock_timeout', case when waiting.not_before <= clock_timestamp() then '500' else '1' end, true);
+            perform from {{schema}}.scheduled where id = waiting.id for update;
+            perform from {{schema}}.topic_scheduled where id = waiting.id for update;
+            perform set_config('lock_timeout', '0', true);
+            behind := {{schema}}.place_in_log(waiting.consumer, $4);
+            perform set_config('jetmesh.keep_seq', 'on', true), set_config('search_path', '"$user", public, pg_temp', true);
             if waiting.target = 'outbox' then
                 with due as (delete from {{schema}}.scheduled where id = waiting.id returning *)
                 insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers,

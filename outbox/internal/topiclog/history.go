@@ -2,8 +2,12 @@ package topiclog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 )
+
+// IsPassed is the SQL condition that the copy of event e for subscriber s has been made, if it was wanted.
+const IsPassed = `(e.position <= s.place and (e.position > s.withheld_after and e.position <= s.copied_after) is not true)`
 
 // selectMisorders reports whether an event of type $2 since time $3 precedes one of its aggregate that is already copied
 // for consumer $1.
@@ -28,7 +32,9 @@ func (l *Log) findMisordered(ctx context.Context, changes []change) error {
 		}
 		batch := beginRead()
 		l.queue(batch, selectMisorders, []any{c.Consumer, c.Type, c.Start}, []any{&c.Withholds}, nil)
-		if err := l.send(ctx, batch); err != nil {
+		if err := l.send(ctx, batch); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			c.Withholds = true // or no other change would ever be stored
+		} else if err != nil {
 			return fmt.Errorf("look at the history of %s for %s: %w", c.Type, c.Consumer, err)
 		}
 		if c.Withholds {

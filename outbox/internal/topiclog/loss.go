@@ -40,7 +40,7 @@ select (
 // $2 until before $3. $4, $5 and $6 are their types, aggregate type and aggregate id, or empty.
 var CountPurgedCopies = `
 select count(*) from {{schema}}.topic_subscriber s
-join {{schema}}.topic_event e on e.event_type = s.event_type and e.position <= s.place
+join {{schema}}.topic_event e on e.event_type = s.event_type and ` + IsPassed + `
 left join ` + CopyOf + ` c on true
 where s.consumer = $1 and c.id is null and ` + isWanted + ` and e.numbered_at >= $2 and e.numbered_at < $3
 	and (coalesce(cardinality($4::text[]), 0) = 0 or e.event_type = any($4)) and $5 in ('', e.aggregate_type) and $6 in ('', e.aggregate_id)`

@@ -197,3 +197,36 @@ func TestConcurrentRequestsThatWriteAndPublishKeepTheOrderOfTheirCommits(t *test
 	fixture.RequireNoError(t, all.Wait())
 	l.expect(committed)
 }
+
+func TestOneCallKeepsTheOrderOfItsPlainAndDebouncedEvents(t *testing.T) {
+	t.Parallel()
+	l := startPriceList(t)
+	edit := repriced.For("prices").New("P-1", 2)
+	edit.Debounce.Quiet = time.Hour
+	if w := l.Write(priced.For("prices").New("P-1", 1), edit); !fixture.Scan[bool](t, l.Env, `select exists (select from mesh.scheduled where id = $1)`, w[1].Row.ID) {
+		t.Error("an earlier event has ended the wait")
+	}
+	l.Write(edit, priced.For("prices").New("P-1", 3))
+	l.Relay(outbox.RelayConfig{})
+	l.expect(map[string][]int{"P-1": {1, 2, 3}})
+}
+
+func TestWrittenEventIsHeldByTheFailedCopyThatHasTakenItsPlace(t *testing.T) {
+	t.Parallel()
+	l := startPriceList(t, func(s *mesh.Subscription) { s.MaxAttempts = 1 })
+	l.mu.Lock()
+	l.fails = func(int, int) bool { return true }
+	l.mu.Unlock()
+	l.commit(pgx.ReadCommitted, "P-1", "p w")
+	l.commit(pgx.ReadCommitted, "P-2", "w w")
+	l.Handle(mesh.Handle(priced.For("other"), func(context.Context, mesh.Delivery[int]) error { return mesh.Permanent(errors.New("no")) }))
+	l.Write(priced.For("other").New("P-3", 1), priced.For("other").New("P-3", 2))
+	l.Relay(outbox.RelayConfig{})
+	l.AwaitCount(outbox.StatusFailed, 3)
+	head := fixture.Scan[string](t, l.Env, `select id::text from mesh.outbox where log_position is not null`)
+	meshtest.Await(t, "the oldest held aggregate of each subscriber", func() bool {
+		held, err := outbox.DefaultSchema.HeldAggregates(t.Context(), l.Pool, 2)
+		fixture.RequireNoError(t, err)
+		return len(held) == 2 && held[0].Head == head && held[0].Blocked > 0 && held[1].Consumer == "other"
+	})
+}
