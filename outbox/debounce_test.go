@@ -56,7 +56,7 @@ func TestDebounceDeliversTheLastOfABurst(t *testing.T) {
 				}
 			}
 			mixed, err := fixture.SendWith(t.Context(), box, debounced(consumer, "2", 21, hour), debounced(consumer, "2", 22, mesh.Debounce{}))
-			if err != nil || !mixed[0].Replaced || fixture.Take(t, got).Data != 22 || mixed[1].Row.Status != outbox.StatusPending {
+			if err != nil || !mixed[0].Replaced || fixture.Take(t, got).Data != 21 || fixture.Take(t, got).Data != 22 || mixed[1].Row.Status != outbox.StatusPending {
 				t.Errorf("%+v, %v", mixed, err)
 			}
 		})

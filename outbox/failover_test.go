@@ -12,6 +12,7 @@ import (
 // A dump that was made while the relay worked has taken the place of its original, which had gone on.
 func TestEffectsThatARestoredDumpLacksAreHadAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	original := fixture.WithEffects(t)
 	once := func(env *meshtest.Env) mesh.Subscription {
 		return outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)

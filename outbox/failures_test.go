@@ -80,7 +80,7 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 		case "order.never":
 			return mesh.Permanent(err)
 		}
-		return mesh.RetryAfter(time.Hour, err)
+		return mesh.RetryAfter(10*time.Minute, err)
 	}))
 	var all []mesh.Event
 	for i := range 30 {

@@ -86,6 +86,19 @@ func (r *runner) keepReadModels(ctx context.Context) {
 	}
 }
 
+// resetWhileStopped carries out reset requests for a subscription that waits for a repair, since a reset makes that
+// unnecessary. It returns after stoppedPollInterval at the latest, and leaves a notice.
+func (pool *Pool) resetWhileStopped(ctx context.Context, sub *Subscription) {
+	if len(sub.ReadModels) == 0 {
+		return
+	}
+	r, notices := pool.newBindOnlyRunner(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger()), pool.notices[sub.Name]
+	for until := time.Now().Add(stoppedPollInterval); len(notices) == 0 && time.Now().Before(until) && retry.Sleep(ctx, readModelInterval) == nil; {
+		r.syncReadModels(ctx, true)
+	}
+	trySend(notices, struct{}{})
+}
+
 // markWriters notes in NATS which subscribers' handlers write events, so that a rebuild can warn of repeating them. It
 // covers those without a read model too, because a deploy may add one just before the reset.
 func (r *runner) markWriters(ctx context.Context) {

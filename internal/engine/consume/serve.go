@@ -154,6 +154,7 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, idl
 			// NATS may lose the durable meanwhile. A repair takes a subscription without one for removed, and never begins.
 			err := pool.Place(ctx, []*Subscription{sub})
 			log.Warn().Err(err).Msg("the subscription waits, because its database went back in time: run `jetmesh recover`")
+			pool.resetWhileStopped(ctx, sub)
 		case len(sub.Consumers()) > 0:
 			kept := sub.Consumers()
 			if lost := slices.DeleteFunc(declared.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {

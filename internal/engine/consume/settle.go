@@ -306,7 +306,7 @@ func (d *delivery) hasRow() bool {
 // only the relay can give tenants their turns. A carried event has no message of its own.
 func (d *delivery) shouldWaitInRow(rec *meshtype.Record) bool {
 	needsRelay := (d.r.sub.FairBy != "" || d.isCarried) && !rec.NextRetryAt.IsZero()
-	isLong := rec.NextRetryAt.Sub(rec.UpdatedAt) > bounds.DefaultBackoffCap
+	isLong := rec.NextRetryAt.Sub(rec.UpdatedAt) > bounds.DefaultBackoffCap && !d.abandoned.Load() // a hanging handler keeps its message
 	return d.hasRow() && (needsRelay || isLong || ledger.InOvertime(rec))
 }
 

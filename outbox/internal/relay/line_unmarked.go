@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -43,6 +44,9 @@ type foundHeads struct {
 // markOldHeads records the old heads that still wait in the stream. A delivered one needs no record, since its
 // redelivery returns to its row. The search is bounded, because the relay publishes nothing until it ends.
 func (s *session) markOldHeads(ctx context.Context, front *readProgress, routes *routes, p *publisher) error {
+	if s.maxReadable(ctx) < math.MaxInt32 || s.m.Now().Sub(p.stream.CachedInfo().State.FirstTime) < p.dedupeWindow/2 {
+		return nil
+	}
 	var found foundHeads
 	lastMarked := int64(-1)
 	reading, cancel := context.WithTimeout(ctx, sentTimeout)

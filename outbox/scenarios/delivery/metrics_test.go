@@ -38,13 +38,12 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch d.AggregateID {
 		case "fails":
-			return errors.New("not yet")
+			return mesh.RetryAfter(10*time.Minute, errors.New("not yet"))
 		case "dies":
 			return mesh.Permanent(errors.New("never"))
 		}
 		return nil
 	})
-	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(s)
 	list := fixture.Events("orders", 6)
 	list[0].AggregateID = "fails"

@@ -66,7 +66,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	handlers.Mesh.CheckpointInterval = 100 * time.Millisecond
 	handled, _ := handlers.Handle(meshtest.Unordered(fixture.QuickRetries(fails)), meshtest.Unordered(once), ordered)
 	_, stopLate := handlers.Handle(meshtest.Unordered(late))
-	_, stopArchive := handlers.Handle(archive)
+	_, stopArchive := handlers.Handle(meshtest.Unordered(archive))
 	meshtest.Await(t, "the subscriptions", func() bool {
 		list, err := handled.Durables(t.Context())
 		return err == nil && len(list) == 5

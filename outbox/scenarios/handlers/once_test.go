@@ -192,6 +192,7 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 // woken for them.
 func TestEventsWrittenInAHandlerAreWrittenOnce(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	var bills fixture.Sink
 	var runs atomic.Int64

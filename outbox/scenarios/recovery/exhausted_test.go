@@ -22,6 +22,7 @@ import (
 // The function of one event has committed unknown to its row, and that of the other waits for a retry.
 func TestOnExhaustedOutlastsAWipedStore(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	st := newStore(t)
 	env := st.env
 	fixture.EffectTable(t, env)

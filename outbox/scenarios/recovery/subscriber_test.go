@@ -292,6 +292,7 @@ func TestRepairAfterNewerEventsSaysThatTheOrderIsLost(t *testing.T) {
 }
 
 func TestOwnersRefillHasTheEventsThatWaitedAtTheBackupAndEndsTheAlarm(t *testing.T) {
+	meshtest.Jobs(t)
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		s.start(s.subscription())()
@@ -333,6 +334,7 @@ func TestRefillBeforeTheSubscribersReturnPreventsTheAlarm(t *testing.T) {
 }
 
 func TestNoAlarmAfterARestartACleanupOrTheLossOfOwnEvents(t *testing.T) {
+	meshtest.Jobs(t)
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		s.billing.Relay(outbox.RelayConfig{})

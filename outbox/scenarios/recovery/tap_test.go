@@ -178,7 +178,7 @@ func TestTapHasEachEffectOnceAfterAFailoverOfItsOutbox(t *testing.T) {
 func TestRelayRestartSendsNoHandledCopyAgain(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
-	tap := effectTap(env, mesh.AnyType)
+	tap := meshtest.Unordered(effectTap(env, mesh.AnyType))
 	requireNoError(t, env.NewMesh().Place(t.Context(), tap))
 	_, stop := env.Relay(outbox.RelayConfig{})
 	ids := writeOrders(env, "order", 3)

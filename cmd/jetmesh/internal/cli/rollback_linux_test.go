@@ -80,7 +80,7 @@ func TestRollbackOfAnAddedTopicEndsWithoutAGap(t *testing.T) {
 
 	deploy(placed, changed)
 	o.expect(exitOK, "", "", "events replay --subscriber shipping --type order.changed --status skipped --yes")
-	o.expect(exitOK, "", "", "topics subscribe shipping order.changed --from 1h"+direct)
+	o.expect(exitOK, "", "", "topics subscribe shipping order.changed --from 1h --any-order"+direct)
 	await(1, 2, 3, 4, 5)
 	publish(changed, 6)
 	await(1, 2, 3, 4, 5, 6)

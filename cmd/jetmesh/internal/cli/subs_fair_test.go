@@ -18,12 +18,11 @@ import (
 
 func TestSubsShowListsTheTenantsThatWait(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	sub.FairBy = "tenant"
-	if err := env.NewMesh().Place(t.Context(), sub); err != nil {
+	if err := env.NewMesh().Place(t.Context(), meshtest.Unordered(sub)); err != nil {
 		t.Fatal(err)
 	}
 	e := meshtest.Event("billing")

@@ -16,7 +16,6 @@ import (
 
 func TestSubsShowNamesTheTenantsThatHoldSlots(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	o, direct := operatedDirectly(t)
 	m := must(mesh.New(o.NC, mesh.Config{DrainTimeout: time.Second, Logger: o.Log}))(t)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
@@ -24,7 +23,7 @@ func TestSubsShowNamesTheTenantsThatHoldSlots(t *testing.T) {
 		return ctx.Err()
 	})
 	sub.FairBy = "tenant"
-	m.Handle(sub)
+	m.Handle(meshtest.Unordered(sub))
 	o.Run("billing", m.Run)
 	e := meshtest.Event("billing")
 	e.Headers = map[string]string{"tenant": "acme"}

@@ -40,7 +40,7 @@ func operatedDirectly(t *testing.T) (o *operatedMesh, direct string) {
 func (o *operatedMesh) runService(name string, handle func(context.Context, mesh.Delivery[[]byte]) error, consumers ...string) (stop func()) {
 	m := must(mesh.New(o.NC, mesh.Config{Service: name, Instance: name + "-1", Logger: o.Log}))(o.t)
 	for _, consumer := range consumers {
-		m.Handle(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), handle))
+		m.Handle(meshtest.Unordered(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), handle)))
 	}
 	stop = o.Run(name, m.Run)
 	for _, consumer := range consumers {
@@ -51,7 +51,6 @@ func (o *operatedMesh) runService(name string, handle func(context.Context, mesh
 
 func TestBadImportIsDroppedBeforeItRuns(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	o, direct := operatedDirectly(t)
 	o.Relay(outbox.RelayConfig{})
 	var runs atomic.Int64

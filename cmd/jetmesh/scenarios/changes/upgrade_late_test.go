@@ -90,7 +90,8 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	late.awaitMore("mesh.outbox where status = 'pending'")
 	early.operate(this, exitOK, "", "topology", "apply")
 
-	t.Log("its relay of 0.8 still works on its own database")
+	t.Log("its relay of 0.8 still works on its own database, for a subscriber that keeps no order")
+	early.operate(this, exitOK, "is unordered", "subs", "set", "orders", "--unordered")
 	lateRelay = late.startRelay(last)
 	late.awaitMore("mesh.outbox where status = 'dispatched'")
 	const forStock = `select mesh.write('stock', 'order.created', 'order', n::text, '"stock"') from generate_series(1, 20) n`

@@ -329,8 +329,8 @@ var entries = map[string][]string{
 }
 
 // movingFields change by themselves: the server that holds a job renews it, and an endpoint's short pause ends. Its
-// waiting events, which a durable called in flight, are pending in a queue.
-var movingFields = regexp.MustCompile(`^jobs/.*\.updatedAt$|^webhook-endpoints/[^.]+\.(pausedUntil$|health\.|counts\.(inFlight|pending)$)`)
+// waiting events, which a durable called in flight, are pending in a queue. An owner becomes ordered, so its retries block aggregates.
+var movingFields = regexp.MustCompile(`^jobs/.*\.updatedAt$|^webhook-endpoints/[^.]+\.(pausedUntil$|health\.|counts\.(inFlight|pending|blockedAggregates)$)`)
 
 // Extend this test with each format that a later change converts.
 func testStoredWork(t *testing.T, last, this release) {

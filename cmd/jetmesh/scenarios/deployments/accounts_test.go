@@ -93,7 +93,6 @@ func TestApplyRefusesTooFewStreamsAndWrongSizes(t *testing.T) {
 
 func TestApplyCreatesNothingWithoutRoomAndNamesASizeThatFits(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	strict := diskLimit(1 << 30)
 	strict.MaxBytesRequired = true
 	strict.DiskMaxStreamBytes = 300 << 20
@@ -122,7 +121,6 @@ func TestApplyCreatesNothingWithoutRoomAndNamesASizeThatFits(t *testing.T) {
 
 func TestMeshWorksInAnAccountWithOnlyAnR3Tier(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	c := startOperated(t, 3, longLogins, jwt.JetStreamTieredLimits{"R3": diskLimit(1 << 30)})
 	c.expect(t, exitFailure, "has no tier R1", "topology", "apply", "--replicas=1")
 	c.expect(t, exitOK, "created MESH_EVENTS", "topology", "apply", "--total-bytes=1073741824")

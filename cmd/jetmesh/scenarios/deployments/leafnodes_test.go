@@ -288,6 +288,7 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 		}
 		return nil
 	})}
+	cfg.Subscriptions[0].Unordered = true
 	orders := must(service.New(cfg))(t)
 	env.Run("service", orders.Run)
 	meshtest.Await(t, "the service to be ready", func() bool { return orders.Ready() == nil })
@@ -316,7 +317,6 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 
 func TestMeshWorksBehindALeafNode(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	for name, test := range map[string]struct{ config, domain string }{
 		"without JetStream":                   {"", "hub"},
 		"with its own JetStream":              {ownJetStream, "hub"},
