@@ -14,12 +14,11 @@ import (
 
 func TestSubscriptionListsTheTenantsThatWait(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	env := meshtest.New(t)
 	s := serve(t, env)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	sub.FairBy = "tenant"
-	if err := env.NewMesh().Place(t.Context(), sub); err != nil {
+	if err := env.NewMesh().Place(t.Context(), meshtest.Unordered(sub)); err != nil {
 		t.Fatal(err)
 	}
 	e := meshtest.Event("billing")

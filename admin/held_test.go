@@ -66,7 +66,7 @@ func TestEventsThatWaitFiveMinutesBehindAnotherAlert(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := subhealth.Read(t.Context(), subhealth.Sources{Mesh: m, DB: p.Pool}, subs).All(subs)["shipping"].Conditions[0]
+		c := subhealth.Read(t.Context(), subhealth.Sources{Mesh: m, DB: p.Pool, Schema: outbox.DefaultSchema}, subs).All(subs)["shipping"].Conditions[0]
 		if !strings.Contains(c.Evidence, "behind event "+head) || !regexp.MustCompile(`replay or skip.*subs set shipping --unordered`).MatchString(c.Remedy) {
 			t.Errorf("got %s; %s", c.Evidence, c.Remedy)
 		}

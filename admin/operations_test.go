@@ -504,7 +504,7 @@ func TestSubscriptionsShowWhatWaitsAndArePaused(t *testing.T) {
 	d := openDesk(t, env)
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
-		return mesh.RetryAfter(time.Hour, errors.New("later"))
+		return mesh.RetryAfter(10*time.Minute, errors.New("later"))
 	}))
 	env.AwaitStatus(env.Write(about("orders", "O-1"))[0].Row.ID, outbox.StatusFailed)
 	path := base + "/subscriptions/orders"

@@ -177,7 +177,7 @@ func TestRollbackNamesTheMissingHandler(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		o.expectHealth("shipping", "blocked attention")
 		o.expectFirst("no handler for event type order.changed", "topics unsubscribe")
-		o.expectFinding("warning", "subscription.lag", "no process has a handler for some: order.changed")
+		o.expectFinding("warning", "subscription.lag", "has had no handler for order.changed")
 		if e := look[client.EventDetail](o, "/events/"+id); e.ErrorCode != mesh.CodeNoHandler {
 			t.Errorf("the event has the code %q", e.ErrorCode)
 		}

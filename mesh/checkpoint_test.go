@@ -74,7 +74,7 @@ func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	h, fn := script()
-	failing, fails := script(mesh.RetryAfter(time.Hour, errBoom), nil)
+	failing, fails := script(mesh.RetryAfter(10*time.Minute, errBoom), nil)
 	sub, name := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fn), "own_orders"
 	other := mesh.Handle(mesh.RawRoute("orders", "failing"), fails)
 	p := e.handleOn(e.mesh(often), sub, other)

@@ -140,7 +140,7 @@ func TestEventsInRetryHoldUpNoOthers(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	h, succeed := script()
-	_, fail := script(mesh.RetryAfter(time.Hour, errBoom))
+	_, fail := script(mesh.RetryAfter(10*time.Minute, errBoom))
 	sub := orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if d.AggregateID == "bad" {
 			return fail(ctx, d)

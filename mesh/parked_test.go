@@ -27,7 +27,7 @@ func newParking(t *testing.T) *parking {
 		switch {
 		case d.AggregateID == "park":
 			p.parked.Add(1)
-			return mesh.RetryAfter(time.Hour, errBoom)
+			return mesh.RetryAfter(10*time.Minute, errBoom)
 		case d.AggregateID == "brief" && d.Attempt == 1:
 			p.brief.Add(1)
 			return mesh.RetryAfter(briefly, errBoom)

@@ -157,7 +157,7 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 			e := start(t)
 			m := e.mesh(mesh.Config{})
 			h, fn := script()
-			waits, parks := script(mesh.RetryAfter(time.Hour, errBoom))
+			waits, parks := script(mesh.RetryAfter(10*time.Minute, errBoom))
 			taking := func(consumers ...string) (subs []mesh.Subscription) {
 				for _, c := range consumers {
 					for typ, fn := range map[string]mesh.Handler{mesh.AnyType: fn, "parked": parks} {
