@@ -98,7 +98,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 }
 
 // Place claims the names and consumers of subs and creates their durables, without running a handler. From then on the
-// server tracks their positions. Existing durables are left unchanged.
+// server tracks their positions. A new subscriber also subscribes to its topics. Of an existing durable, only the order changes.
 func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
 	merged, err := merge(subs, m.cfg)
 	if err != nil {

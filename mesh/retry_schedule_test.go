@@ -43,9 +43,9 @@ func TestRetryComesWhenTheRecordSays(t *testing.T) {
 		err  error
 		wait time.Duration
 	}{
-		"an hour and a half": {mesh.RetryAfter(90*time.Minute, errBoom), 90 * time.Minute},
-		"at once":            {mesh.RetryAfter(0, errBoom), 0},
-		"in the past":        {mesh.RetryAfter(-time.Hour, errBoom), 0},
+		"ten minutes": {mesh.RetryAfter(10*time.Minute, errBoom), 10 * time.Minute},
+		"at once":     {mesh.RetryAfter(0, errBoom), 0},
+		"in the past": {mesh.RetryAfter(-time.Hour, errBoom), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, e *env) {

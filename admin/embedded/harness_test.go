@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 
 // orders returns a subscription whose handler returns err.
 func orders(err error) []mesh.Subscription {
-	return []mesh.Subscription{mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return err })}
+	return []mesh.Subscription{meshtest.Unordered(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return err }))}
 }
 
 // A site is a database with the log of all its instances.

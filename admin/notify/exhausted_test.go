@@ -75,6 +75,7 @@ func TestProgramsAreNotifiedOfEachGiveUp(t *testing.T) {
 
 func TestExhaustedCopiesOfATapAreOneIncident(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env, ctx := meshtest.New(t), t.Context()
 	m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
 	env.Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {

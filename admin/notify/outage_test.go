@@ -65,6 +65,7 @@ func maybeAdminMain() {
 
 func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	m, box, c := meshOn(t, nc), newMailbox(t), new(clock)

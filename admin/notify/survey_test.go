@@ -49,6 +49,7 @@ func awaitAlert(t *testing.T, n *notify.Notifier, c *clock, r *receiver, title s
 
 func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env, ctx := meshtest.New(t), t.Context()
 	m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
 	n, _ := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), ConsoleURL: console, Logger: env.Log}, c.drive)

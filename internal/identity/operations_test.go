@@ -61,7 +61,7 @@ var needNoCheck = []string{
 	// These change nothing.
 	"Adoption", "Choose", "Get", "KeptSince", "List", "Refusals", "RefusalsOf", "Select", "SelectIDs", "Targets", "TypesOf", "Unrecorded", "WrittenTypes",
 	// These act for the whole mesh, not for one database.
-	"CancelReset", "DismissPassed", "Rebuild", "Subscribe",
+	"CancelReset", "DismissPassed", "Rebuild", "Subscribe", "SubscribeInAnyOrder",
 	// This ends the refusals.
 	"Adopt",
 }

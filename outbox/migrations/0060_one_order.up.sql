@@ -49,12 +49,13 @@ end $$;
 -- The after_published of a written event that is being committed, or null. Above read committed, a published event may be invisible.
 create or replace function {{schema}}.place_in_log(subscriber text, aggregate text) returns bigint language plpgsql set search_path = pg_catalog, pg_temp as $$
 begin
-    if not exists (select from {{schema}}.topic_subscriber where consumer = $1 and not removed) then
+    if not exists (select from {{schema}}.topic_subscriber where consumer = $1 and not removed)
+        or not exists (select from {{schema}}.meta where $1 = any(ordered_consumers)) then
         return null;
     elsif current_setting('transaction_isolation') not in ('repeatable read', 'serializable') and not {{schema}}.awaits_copy($1, $2, 9223372036854775807) then
         return null;
     end if;
-    return (select nextval('{{schema}}.topic_event_seq_seq') from {{schema}}.meta where $1 = any(ordered_consumers));
+    return nextval('{{schema}}.topic_event_seq_seq');
 end $$;
 
 -- Ends the wait of an aggregate's debounced events, as far as an ordered subscriber gets both them and a later event. A null

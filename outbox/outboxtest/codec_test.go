@@ -100,7 +100,7 @@ func TestAnotherContentTypeIsADeadLetterThatNamesBoth(t *testing.T) {
 	upcast := mesh.Handle(noted.For("upcast"), accept)
 	upcast.Payloads.Upcast = func(_ string, b []byte) ([]byte, error) { return append([]byte("\x00\xff"), b...), nil }
 	env.Handle(mesh.Handle(noted.For("codec"), accept), mesh.Handle(mesh.Topic[*note]{Type: noted.Type}.For("json"), accept), mesh.Handle(mesh.Route[*note]{Consumer: "on", Type: noted.Type}, accept), upcast)
-	for _, c := range []struct{ consumer, contentType, payload, want string }{
+	for i, c := range []struct{ consumer, contentType, payload, want string }{
 		{"codec", "", "{}", "content type is application/json, but the topic's codec reads application/x-note"},
 		{"codec", "application/x-note", "x", "no prefix"},
 		{"codec", "Application/X-Note; v=2", "\x00\xffx", ""},
@@ -109,7 +109,7 @@ func TestAnotherContentTypeIsADeadLetterThatNamesBoth(t *testing.T) {
 		{"on", "text/plain", "{}", ""},
 		{"upcast", "application/x-note", "x", ""},
 	} {
-		id := env.Write(mesh.Event{Consumer: c.consumer, Type: noted.Type, AggregateType: "order", AggregateID: "1", ContentType: c.contentType, Payload: []byte(c.payload)})
+		id := env.Write(mesh.Event{Consumer: c.consumer, Type: noted.Type, AggregateType: "order", AggregateID: fmt.Sprint(i), ContentType: c.contentType, Payload: []byte(c.payload)})
 		env.Settle()
 		if c.want == "" {
 			env.RequireHandled(id)

@@ -88,7 +88,7 @@ func TestMiddlewareWrapsEveryKindOfHandler(t *testing.T) {
 		command.Bridge(command.Commands{Mesh: env.Mesh}),
 	)
 	run := func(consumer, payload string) (id string) {
-		id = env.Write(mesh.Event{Consumer: consumer, Type: "counted", Payload: []byte(payload)})
+		id = env.Write(mesh.Event{Consumer: consumer, Type: "counted", AggregateID: payload, Payload: []byte(payload)})
 		env.Settle()
 		return id
 	}

@@ -48,7 +48,7 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	env.Handle(mesh.Handle(mesh.RawRoute("stock", "reserved"), nil))
 	spy.Fails("is nil", env.Settle)
 
-	env.Write(mesh.Event{Consumer: "mail", Type: "sent"})
+	env.Write(mesh.Event{Consumer: "mail", Type: "sent", AggregateID: "2"})
 	meshtest.Await(t, "the event and its copy to fail", func() (failed bool) {
 		return env.Pool.QueryRow(t.Context(), `select count(*) = 4 from mesh.outbox where status = 'failed'`).Scan(&failed) == nil && failed
 	})

@@ -141,6 +141,9 @@ func describe(r outbox.Row) string {
 	if r.Status == outbox.StatusFailed {
 		text += fmt.Sprintf(" at attempt %d with %s: %s", r.Attempt, r.ErrorCode, r.ErrorMessage)
 	}
+	if r.Held {
+		text += "; it is held behind event " + r.HeldBy + " of its aggregate"
+	}
 	if r.NextRetryAt != nil {
 		text += "; a retry is planned"
 	}

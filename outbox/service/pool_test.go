@@ -36,7 +36,7 @@ func TestHandlersThatHoldEveryConnectionStopNeitherRelayNorProbes(t *testing.T) 
 	slow.Concurrency = 8
 	slow.Timeout = time.Hour
 	cfg.DB = pool
-	cfg.Subscriptions = append(orders(succeed), slow)
+	cfg.Subscriptions = append(orders(succeed), meshtest.Unordered(slow))
 	s := newService(t, cfg)
 	env.Run("service", s.Run)
 	for range 8 {

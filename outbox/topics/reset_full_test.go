@@ -32,6 +32,7 @@ func (e *env) expectReset(run int, opts topics.RebuildOptions) topics.Rebuilt {
 
 func TestCopyOfAnEarlierRunHasNoEffectAfterAReset(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	e := newEnv(t)
 	e.serve(e.onReset(), outbox.HandleBatch(outbox.New(e.Pool), placed.Subscriber("loyalty", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) (err error) {
 		for _, d := range b {

@@ -45,6 +45,7 @@ func TestJetStreamThatIsOffIsOneErrorThatNamesTheDisk(t *testing.T) {
 
 func TestBusyProcessIsNotCalledMissingAndAnUnreadAgeIsUnknown(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	p := newPatient(t)
 	p.serve()
 	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-t.Context().Done(); return nil })

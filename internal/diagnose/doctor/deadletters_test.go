@@ -17,6 +17,7 @@ import (
 
 func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	roles := meshtest.StartFirstReleaseRoles(t) // the relay needs no new right
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
 	relay := roles.As(env, mesh.RoleRelay)

@@ -184,6 +184,7 @@ func TestUnheldLeaseIsReported(t *testing.T) {
 
 func TestWaitingEventsAreReported(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	p := newPatient(t)
 	p.serve()
 	_, stop := p.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
@@ -317,6 +318,7 @@ func TestUnreadOutcomesAreReported(t *testing.T) {
 
 func TestLagLevelFollowsTheThreshold(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	p := newPatient(t)
 	p.serve()
 	block := make(chan struct{})

@@ -91,6 +91,7 @@ func TestLimitsOfConnectionsAndConsumersHaveTheirRemedies(t *testing.T) {
 
 func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`
 		jetstream { max_file_store: 10GB }
 		accounts { APP { users: [{user: app, password: p}], jetstream { max_consumers: 2 } } }

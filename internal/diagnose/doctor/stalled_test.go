@@ -24,7 +24,7 @@ func TestEventWithoutProgressIsNamed(t *testing.T) {
 		case "hangs":
 			<-release
 		case "fails":
-			return mesh.RetryAfter(time.Hour, errors.New("later"))
+			return mesh.RetryAfter(10*time.Minute, errors.New("later"))
 		}
 		return nil
 	}

@@ -64,8 +64,7 @@ func (r *runner) bind(ctx context.Context) error {
 		},
 		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.interruptions()) },
 		func() error { r.storeRetryLimit(ctx); return nil },
-		// Register after claimAndPlace: a relay publishes a subscriber's first events in order only if it finds the
-		// durable marked as ordered.
+		// Register after claimAndPlace, which may refuse the subscription.
 		func() error { return r.pool.registrar.register(ctx, r.sub) },
 		func() error { return r.declareTaps(ctx) },
 	); err != nil {
@@ -142,6 +141,12 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		registry.SetOrder(&want, registry.Order{Ordered: checkpoint.Ordered, Set: true})
 	}
 	registry.CopyPause(checkpoint, &want, r.bus.Now())
+	// A relay that finds the durable sends written events at once, so it must know of the published ones before them.
+	if checkpoint == nil {
+		if err := r.pool.registrar.register(ctx, r.sub); err != nil {
+			return nil, err
+		}
+	}
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
 		c, err = stream.Consumer(ctx, want.Durable)

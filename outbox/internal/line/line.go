@@ -31,9 +31,9 @@ const (
 
 	placeOfP = `coalesce(p.place, p.seq)`
 
-	// joinsLineOfR is [Joins] for row p, in the line of r.
-	joinsLineOfR = `(p.consumer, p.aggregate_type, p.aggregate_id) is not distinct from (r.consumer, r.aggregate_type, r.aggregate_id)
-		and not p.headers ?| array['` + sibling.FlowKeyHeader + `', '` + recurringHeader + `']
+	// joinsOfP is [Joins] for row p, and joinsLineOfR says that it joins the line of r.
+	joinsLineOfR = `(p.consumer, p.aggregate_type, p.aggregate_id) is not distinct from (r.consumer, r.aggregate_type, r.aggregate_id) and ` + joinsOfP
+	joinsOfP     = `not p.headers ?| array['` + sibling.FlowKeyHeader + `', '` + recurringHeader + `']
 		and p.event_type <> '` + sibling.FlowTimerType + `' and p.consumer <> '` + store.CommandsConsumer + `'`
 
 	// trackedInLineOfR selects the tracked rows p of the line of r, and inPlaceOrder sorts them. An equality in place of the

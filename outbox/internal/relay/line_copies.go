@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,6 +26,25 @@ func (l *lines) noteHeld() {
 	l.deals.Add(2)
 	l.wake.topics.Notify()
 	l.wakeCopies.Send()
+}
+
+// awaitCopies holds the written events of new ordered consumers that follow a published event. Writers do so from now on.
+func (l *lines) awaitCopies(ctx context.Context, consumers []string) error {
+	consumers = slices.DeleteFunc(consumers, func(consumer string) bool { return !l.wake.topics.HasTopics(consumer) })
+	if len(consumers) == 0 {
+		return nil
+	}
+	batch := l.lease.fenced(3 * time.Second)
+	batch.Queue(forceIndexScans)
+	batch.Queue(l.cfg.Schema.SQL(line.AwaitCopies), consumers)
+	if err := l.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("put written events behind published ones: %w", err)
+	}
+	for _, consumer := range consumers {
+		l.doubt(consumer)
+	}
+	l.noteHeld()
+	return nil
 }
 
 // copiesLoop puts written events behind the copies that they wait for. It runs no statement while none waits.

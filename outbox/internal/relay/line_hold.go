@@ -130,6 +130,9 @@ func (l *lines) followOrder(ctx context.Context) error {
 	if !changed {
 		return nil
 	}
+	if len(entering) > 0 {
+		l.wake.topics.AwaitSync(ctx) // a new subscriber registers its topics before it has a durable
+	}
 	batch := l.lease.fenced(3 * time.Second)
 	batch.Queue(forceIndexScans)
 	batch.Queue(l.cfg.Schema.SQL(line.LetPass), entering, append([]string{}, heldBefore...))
@@ -137,5 +140,5 @@ func (l *lines) followOrder(ctx context.Context) error {
 	if err := l.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("store the ordered consumers: %w", err)
 	}
-	return nil
+	return l.awaitCopies(ctx, entering)
 }

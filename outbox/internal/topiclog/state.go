@@ -33,6 +33,14 @@ type subscriber struct {
 // mayHaveSupersededCopies reports whether copies of an earlier run may still be unsettled.
 func (s *subscriber) mayHaveSupersededCopies() bool { return s.endedRun < s.Run }
 
+// HasTopics reports whether a consumer subscribes to a type.
+func (l *Log) HasTopics(consumer string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.all[consumer]
+	return s != nil && len(s.places) > 0
+}
+
 // lags reports whether the log has events beyond one of the subscriber's places.
 func (l *Log) lags(s *subscriber) bool {
 	for eventType, place := range s.places {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -32,6 +33,8 @@ type registrations struct {
 	synced    atomic.Bool       // a sync has succeeded
 	fullAt    time.Time         // when all registrations were last read
 	stale     atomic.Bool       // the next sync must read all registrations
+
+	begun, ended atomic.Uint64 // count the loop's syncs
 }
 
 // syncLoop syncs the subscribers, stores the report, and purges.
@@ -45,7 +48,20 @@ func (l *Log) syncLoop(ctx context.Context) {
 		if !more {
 			l.wakeSync.Wait(ctx, interval)
 		}
+		began := l.registrations.begun.Add(1)
 		l.logFailure(ctx, "sync subscribers", l.sync(ctx))
+		l.registrations.ended.Store(began)
+	}
+}
+
+// AwaitSync returns once the log has read the present registrations, or after two seconds.
+func (l *Log) AwaitSync(ctx context.Context) {
+	r := &l.registrations
+	for begun, until := r.begun.Load(), time.Now().Add(2*time.Second); r.ended.Load() <= begun && time.Now().Before(until); {
+		l.wakeSync.Send()
+		if retry.Sleep(ctx, 2*time.Millisecond) != nil {
+			return
+		}
 	}
 }
 

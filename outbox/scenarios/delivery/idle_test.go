@@ -136,6 +136,7 @@ func TestRestingRelayFindsWorkThatNobodyAnnounced(t *testing.T) {
 
 func TestLockedLogDoesNotHideWrittenEventsFromARestingRelay(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env, handled := restingRelay(t, func(*pgx.ConnConfig) {})
 		locker, err := env.Pool.Begin(t.Context())

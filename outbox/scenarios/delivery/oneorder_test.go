@@ -37,7 +37,21 @@ type priceList struct {
 
 // startPriceList returns once the relay knows the subscriber, and has stopped again.
 func startPriceList(t *testing.T, change ...func(*mesh.Subscription)) *priceList {
-	l := &priceList{Env: meshtest.New(t), t: t, handled: map[string][]int{}}
+	l := newPriceList(t)
+	sub := l.subscribe(change...)
+	_, stop := l.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to know the subscriber", func() bool {
+		return fixture.Scan[bool](t, l.Env, `select (select count(*) = 2 from mesh.topic_subscriber) and ('prices' = any(ordered_consumers)) <> $1 from mesh.meta`, sub.Unordered)
+	})
+	stop()
+	return l
+}
+
+func newPriceList(t *testing.T) *priceList {
+	return &priceList{Env: meshtest.New(t), t: t, handled: map[string][]int{}}
+}
+
+func (l *priceList) subscribe(change ...func(*mesh.Subscription)) mesh.Subscription {
 	note := func(_ context.Context, d mesh.Delivery[int]) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -52,13 +66,8 @@ func startPriceList(t *testing.T, change ...func(*mesh.Subscription)) *priceList
 		set(&sub)
 	}
 	m, _ := l.Handle(sub, mesh.Handle(repriced.Subscriber("prices", mesh.FromOldest), note))
-	fixture.RequireNoError(t, m.WaitStarted(t.Context()))
-	_, stop := l.Relay(outbox.RelayConfig{})
-	meshtest.Await(t, "the relay to know the subscriber", func() bool {
-		return fixture.Scan[bool](t, l.Env, `select (select count(*) = 2 from mesh.topic_subscriber) and ('prices' = any(ordered_consumers)) <> $1 from mesh.meta`, sub.Unordered)
-	})
-	stop()
-	return l
+	fixture.RequireNoError(l.t, m.WaitStarted(l.t.Context()))
+	return sub
 }
 
 // add adds a product's event: w is written and p published, and W and P are the same through SQL. d and e are debounced
@@ -126,6 +135,19 @@ func TestWrittenPublishedAndDebouncedEventsHaveOneOrder(t *testing.T) {
 		}
 	}
 	l.Relay(outbox.RelayConfig{})
+	l.expect(want)
+}
+
+func TestEventsFromBeforeASubscribersFirstRunHaveOneOrder(t *testing.T) {
+	t.Parallel()
+	l := newPriceList(t)
+	l.Relay(outbox.RelayConfig{})
+	want := map[string][]int{}
+	for _, script := range []string{"p w", "w p", "pw", "wp", "P W", "p w p w", "ppwwppww", "p wp pw w p"} {
+		want[script] = l.commit(pgx.ReadCommitted, script, script)
+	}
+	l.subscribe()
+	want["at once"] = l.commit(pgx.ReadCommitted, "at once", "p w p w")
 	l.expect(want)
 }
 
