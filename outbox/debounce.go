@@ -79,7 +79,7 @@ func debounceKey(e *mesh.Event) string {
 // in the order of their keys, so that two calls cannot deadlock.
 func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
 	var plainAt, debouncedAt []int
-	for i, e := range in.events {
+	for i := range in.events {
 		if _, debounced := in.debounces[i]; debounced {
 			debouncedAt = append(debouncedAt, i)
 			continue

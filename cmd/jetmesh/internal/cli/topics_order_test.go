@@ -111,7 +111,7 @@ func TestHistoryThatWouldFollowNewerEventsIsWithheldUntilAnOperatorDecides(t *te
 	must(o.Pool.Exec(t.Context(), `delete from mesh.outbox where consumer = 'accepting'`))(t) // as a purge does
 
 	o.expect(exitOK, "", "", "topics rebuild view --from oldest --yes --force")
-	o.expect(exitOK, "", "", "subs resume view")
+	o.expect(exitOK, "", "", "subs resume view --yes")
 	o.expect(exitOK, "subscribes to", "", "topics subscribe by-operator order.moved --from now")
 	o.expect(exitOK, "subscribes to", "", "topics subscribe accepting order.moved --from oldest --any-order")
 	meshtest.Await(t, "the end of the alerts", func() bool { return len(named()) == 0 })
