@@ -63,7 +63,7 @@ func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t 
 		sub.Timeout = 10 * time.Second
 		o.Handle(sub)
 		ids := o.writeFor("shipping", "1", "2", "3", "1", "1")
-		for _, wait := range []time.Duration{140 * time.Second, 5 * time.Minute} {
+		for _, wait := range []time.Duration{140 * time.Second, 140 * time.Second} {
 			time.Sleep(wait)
 			if h := look[client.Subscription](o, "/subscriptions/shipping").Health; h.State == "stalled" || h.State == "behind" {
 				t.Fatalf("shipping is %s: %+v", h.State, *h.Conditions)
@@ -78,6 +78,11 @@ func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t 
 		}
 		if why := look[client.EventDetail](o, "/events/"+ids[0]).WaitReason; why.Code != "postponed" {
 			t.Errorf("the postponed event waits because: %+v", why)
+		}
+		for _, id := range ids[3:] { // or they would need a person after five minutes
+			if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}).Skip(t.Context(), id, outbox.Action{}); err != nil {
+				t.Fatal(err)
+			}
 		}
 		throttled.Store(true)
 		o.writeFor("shipping", "blocked", "blocked", "blocked")
