@@ -13,13 +13,6 @@ import (
 	"jetmesh/mesh"
 )
 
-// inOrder is the subscription of these tests.
-func inOrder(fn mesh.Handler) mesh.Subscription {
-	s := orders(fn)
-	s.AckWait = ackWait
-	return s
-}
-
 // runs notes the events that have succeeded, by aggregate.
 type runs struct {
 	mu   sync.Mutex

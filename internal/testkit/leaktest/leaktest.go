@@ -14,14 +14,16 @@ import (
 // that leaks waits this long.
 const exitTimeout = time.Minute
 
-// ignored lists goroutines that libraries never stop: fasthttp's, once it has been used, and those of a toxiproxy link
-// that was cut in the middle of a message.
+// ignored lists goroutines that libraries never stop: fasthttp's, once it has been used, those of a toxiproxy link
+// that was cut in the middle of a message, and those of a store that a NATS server has created while it was shutting down.
 var ignored = []goleak.Option{
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
 	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2.(*ToxicLink).read"),
 	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2.(*ToxicLink).write"),
 	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run"),
+	goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*fileStore).flushStreamStateLoop"),
+	goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server/ats.Register.func1"),
 }
 
 // Run is like [Watch], and also fails the run if goroutines remain after the tests.

@@ -111,6 +111,7 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.Jetmesh(exitOK, "2 events skipped, 0 of them only in Postgres", "subs", "give-up", "fax", "--type", "order.created", "--yes")
 	c.Jetmesh(exitOK, "3 events skipped, 3 of them only in Postgres; 1 scheduled event cancelled", "subs", "give-up", "telex", "--yes")
 	c.Handle(fax)
+	meshtest.Await(t, "the kept event", func() bool { return calls.Load() > 0 })
 	c.EachOnce()
 	if skipped := c.Count(outbox.StatusSkipped); skipped != 5 || calls.Load() != 1 {
 		t.Errorf("%d events are skipped, %d were handled", skipped, calls.Load())
