@@ -217,6 +217,7 @@ func TestFloodOfOneAggregateKeepsItsOrderAndLeavesRoom(t *testing.T) {
 }
 
 func TestPastItsBoundAFloodGoesInPlainOrderAndDoctorSaysSo(t *testing.T) {
+	meshtest.Jobs(t)
 	inShop(t, func(s *shop) {
 		s.Tuning.MaxFairEvents = 100
 		_, stop := s.start(s.billing())

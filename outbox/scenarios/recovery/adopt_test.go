@@ -44,6 +44,7 @@ func runOut(t *testing.T, env *meshtest.Env) {
 // The original ends while outcomes are on the way to it, with a failed event and a key that the stream knows.
 func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, relayFirst := range map[string]bool{"before its relay starts": false, "after its relay has started": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -61,7 +61,8 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				})
 			}
 			ordered := once("ledger", 0)
-			m, _ := p.Handle(ordered, meshtest.Unordered(once("orders", 0)), meshtest.Unordered(once("bills", 1)), plain("mail", nil), plain("stock", mesh.Permanent(errors.New("sold out"))), plain("skipped", nil))
+			m, _ := p.Handle(ordered, meshtest.Unordered(once("orders", 0)), meshtest.Unordered(once("bills", 1)),
+				meshtest.Unordered(plain("mail", nil)), meshtest.Unordered(plain("stock", mesh.Permanent(errors.New("sold out")))), meshtest.Unordered(plain("skipped", nil)))
 			_, stop := p.Relay(outbox.RelayConfig{})
 			before := p.Write(meshtest.Event("before"))[0].Row.ID
 			ids := map[string][]string{}

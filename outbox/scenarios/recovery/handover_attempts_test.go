@@ -21,6 +21,7 @@ import (
 // an event during the wipe writes its record to the new store, and its outcome may come after the handover.
 func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, onlyRecorded := range map[string]bool{"the row has both failures": false, "only the record has the second": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -19,6 +19,7 @@ import (
 // The backup has the rows as unowned. NATS remembers that their owner succeeded with them afterwards.
 func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, c := range map[string]struct{ noticed, recorded bool }{
 		"outcomes wait":                {noticed: true},
 		"outcomes wait, unnoticed":     {},

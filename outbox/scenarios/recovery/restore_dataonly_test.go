@@ -139,6 +139,7 @@ func TestRestoreUnderARunningRelayIsRecoveredFrom(t *testing.T) {
 // With --jobs, pg_restore makes a small table's trigger while it still builds a large table's index.
 func TestHandlersAndRelaysWaitForTheLastPartOfADump(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for last, reason := range map[string]string{
 		"TRIGGER mesh inbox second_note": "trigger second_note of table inbox is missing",
 		"INDEX mesh outbox_key":          "a unique index of table outbox is missing",

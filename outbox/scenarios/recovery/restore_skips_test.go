@@ -20,6 +20,7 @@ import (
 
 func TestSkipAfterARemovalHoldsForTheNextOwner(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for _, name := range []string{"orders", "heir"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -73,6 +74,7 @@ func TestRemovedOwnersSuccessDoesNotPreventASkip(t *testing.T) {
 
 func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	st := newStore(t)
 	env := st.env
 	_, stopRelay := env.Relay(outbox.RelayConfig{})

@@ -100,6 +100,7 @@ func TestUnreadableInboxOfAnotherSchemaDoesNotStopTheRelay(t *testing.T) {
 
 func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, unnamed := range map[string]bool{"restart": false, "crash with unnamed inboxes": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -173,9 +174,10 @@ func TestRelayThatStopsAfterABackupNotesItsPosition(t *testing.T) {
 // A relay makes copies and recurring events again, with their former ids, while it applies the outcomes from before the restore.
 func TestLostSuccessDoesNotSettleARowThatIsMadeAgainMeanwhile(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	orders := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
-	requireNoError(t, env.NewMesh().Place(t.Context(), orders))
+	requireNoError(t, env.NewMesh().Place(t.Context(), meshtest.Unordered(orders)))
 	written := env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 	kept, lost := written[0].Row.ID, written[1].Row.ID
 	_, stop := env.Relay(outbox.RelayConfig{})

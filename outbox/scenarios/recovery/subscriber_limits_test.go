@@ -42,7 +42,7 @@ func TestLongScanStopsNoOtherSubscriberAndNoUnorderedOne(t *testing.T) {
 		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
 		stock := outbox.Handle(outbox.New(s.billing.Pool), mesh.RawRoute("stock", mesh.AnyType), noEffect)
 		s.start(stock)()
-		s.lose(s.subscription())
+		s.lose(meshtest.Unordered(s.subscription()))
 		// A locked row keeps billing's scan in its second batch.
 		lock, err := s.shop.Pool.Begin(s.t.Context())
 		requireNoError(s.t, err)
@@ -51,7 +51,7 @@ func TestLongScanStopsNoOtherSubscriberAndNoUnorderedOne(t *testing.T) {
 		requireNoError(s.t, err)
 
 		s.recover(repair.Options{})
-		s.start(s.subscription(), stock)
+		s.start(meshtest.Unordered(s.subscription()), stock)
 		meshtest.Await(s.t, "the repair of stock", func() bool { return s.subscriber("stock").State == repair.Repaired })
 		s.handle(2)
 		if got := s.subscriber("billing"); got.RowsRead != 2000 || len(got.AwaitsRelays) != 1 || len(got.AbsentRelays) > 0 {

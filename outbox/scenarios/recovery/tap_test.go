@@ -61,6 +61,7 @@ func expectEffects(t *testing.T, env *meshtest.Env, ids []string, want int) {
 // The tap asks for new events only, so a start that NATS has forgotten would leave the others out.
 func TestTapThatIsDownWhileNATSLosesItsStoreMissesNothing(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, tapFirst := range map[string]bool{"the relay returns first": false, "the tap returns first": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -68,7 +69,7 @@ func TestTapThatIsDownWhileNATSLosesItsStoreMissesNothing(t *testing.T) {
 			tap := effectTap(before, mesh.AnyType)
 			tap.Start.New = true
 			m, stopOwner := before.Handle(fixture.PlainHandler("orders"))
-			requireNoError(t, m.Place(t.Context(), tap))
+			requireNoError(t, m.Place(t.Context(), meshtest.Unordered(tap)))
 			_, stop := before.Relay(outbox.RelayConfig{})
 			ids := writeOrders(before, "sent", 3)
 			awaitAudited(t, before, outbox.StatusDispatching, 3)
@@ -80,7 +81,7 @@ func TestTapThatIsDownWhileNATSLosesItsStoreMissesNothing(t *testing.T) {
 			_, nc := natstest.Start(t)
 			env := meshtest.On(t, before.Pool, nc)
 			if tapFirst {
-				requireNoError(t, env.NewMesh().Place(t.Context(), tap))
+				requireNoError(t, env.NewMesh().Place(t.Context(), meshtest.Unordered(tap)))
 			}
 			env.Handle(fixture.PlainHandler("orders"))
 			env.Relay(outbox.RelayConfig{})
@@ -95,6 +96,7 @@ func TestTapThatIsDownWhileNATSLosesItsStoreMissesNothing(t *testing.T) {
 
 func TestTapHasEachEffectOnceAfterARestoreOfItsOutbox(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t)
 	for name, c := range map[string]struct{ copied, outcomesWait, unnoticed, recorded bool }{
 		"copies lost":                        {},
 		"copies lost, unnoticed":             {unnoticed: true},
@@ -116,7 +118,7 @@ func TestTapHasEachEffectOnceAfterARestoreOfItsOutbox(t *testing.T) {
 			}))
 			tap = fixture.QuickRetries(tap)
 			m := r.NewMesh()
-			requireNoError(t, m.Place(t.Context(), tap))
+			requireNoError(t, m.Place(t.Context(), meshtest.Unordered(tap)))
 			send := func(n int) {
 				_, stop := r.Relay(outbox.RelayConfig{})
 				defer stop()
