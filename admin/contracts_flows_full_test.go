@@ -179,7 +179,8 @@ func TestRenameThatOnlyLateMayReadIsAWarning(t *testing.T) {
 	paying.Late = func(context.Context, pgx.Tx, flow.Flow[inCents], flow.Late) error { return nil }
 	withoutLate := ordering(w, flow.Await[inCents](mesh.Topic[inCents]{Type: "paid"}))
 	withoutLate.Definition.Name = "other"
-	w.deploy(paying.Subscription(), withoutLate.Subscription())
+	w.deploy(paying.Subscription())
+	w.deploy(withoutLate.Subscription())
 	w.push(fileOf("bank", nil, writerOf[inCents]("paid")))
 	wantWarnings := func(f shape.File, want ...string) {
 		t.Helper()

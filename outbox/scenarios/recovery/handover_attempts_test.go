@@ -31,7 +31,7 @@ func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 				case d.Attempt > 2:
 					return nil
 				case d.Attempt == 2 && !wiped.Load():
-					return mesh.RetryAfter(time.Hour, errors.New("not yet"))
+					return mesh.RetryAfter(10*time.Minute, errors.New("not yet"))
 				}
 				return errors.New("not yet")
 			}))

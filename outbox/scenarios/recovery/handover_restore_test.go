@@ -53,7 +53,7 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 			stop()
 			r.BackUp()
 
-			if err := l.Admin.Place(t.Context(), owner); err != nil {
+			if err := l.Admin.Place(t.Context(), meshtest.Unordered(owner)); err != nil {
 				t.Fatal(err)
 			}
 			if c.recorded {

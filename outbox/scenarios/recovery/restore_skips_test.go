@@ -79,7 +79,7 @@ func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
 	env := st.env
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	_, stopHandler := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
-		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
+		return mesh.RetryAfter(10*time.Minute, errors.New("not yet"))
 	}))
 	replaced := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed).ID
 	stopHandler()
