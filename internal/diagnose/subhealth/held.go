@@ -15,8 +15,8 @@ const (
 	maxHeld   = 200             // aggregates that Read looks at
 )
 
-// HeldRemedy says how to free the events of a subscription that wait behind one event.
-func HeldRemedy(subscription, head string) string {
+// heldRemedy says how to free the events of a subscription that wait behind one event.
+func heldRemedy(subscription, head string) string {
 	return fmt.Sprintf("fix the cause that `jetmesh events show %s` has, then replay or skip that event. "+
 		"Only if the events are independent jobs, run `jetmesh subs set %s --unordered`, and set Unordered in the code", head, subscription)
 }
@@ -55,6 +55,6 @@ func (s *subject) held() {
 		evidence += "; the same goes for " + quantity.Of(others, "other aggregate")
 	}
 	s.add(Condition{
-		State: Blocked, Level: Attention, Since: s.Now.Add(-worst.Blocked).Truncate(time.Second), Head: &worst, Evidence: evidence, Remedy: HeldRemedy(s.sub.Name, worst.Head),
+		State: Blocked, Level: Attention, Since: s.Now.Add(-worst.Blocked).Truncate(time.Second), Head: &worst, Evidence: evidence, Remedy: heldRemedy(s.sub.Name, worst.Head),
 	})
 }

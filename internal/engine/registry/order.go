@@ -18,7 +18,7 @@ import (
 
 // The keys of a durable's metadata that hold its order. Each is "true" or absent.
 const (
-	MetaOrdered  = "mesh.ordered"
+	metaOrdered  = "mesh.ordered"
 	metaOrderSet = "mesh.order_set"
 	// metaHeldBefore is on the durables of release 0.8 whose exhausted events held their aggregates.
 	metaHeldBefore = "mesh.hold"
@@ -32,13 +32,13 @@ type Order struct {
 
 // OrderOf returns the order of a durable.
 func OrderOf(cfg jetstream.ConsumerConfig) Order {
-	return Order{Ordered: cfg.Metadata[MetaOrdered] == "true", Set: cfg.Metadata[metaOrderSet] == "true"}
+	return Order{Ordered: cfg.Metadata[metaOrdered] == "true", Set: cfg.Metadata[metaOrderSet] == "true"}
 }
 
 // SetOrder writes an order into a durable's configuration.
 func SetOrder(cfg *jetstream.ConsumerConfig, o Order) {
 	cfg.Metadata = maps.Clone(cfg.Metadata)
-	for key, on := range map[string]bool{MetaOrdered: o.Ordered, metaOrderSet: o.Set, metaHeldBefore: o.Ordered && cfg.Metadata[metaHeldBefore] == "true"} {
+	for key, on := range map[string]bool{metaOrdered: o.Ordered, metaOrderSet: o.Set, metaHeldBefore: o.Ordered && cfg.Metadata[metaHeldBefore] == "true"} {
 		delete(cfg.Metadata, key)
 		if on {
 			cfg.Metadata[key] = "true"

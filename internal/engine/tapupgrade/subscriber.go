@@ -137,7 +137,7 @@ func (c *Conversion) replace(ctx context.Context, t *tap, consumers []string, st
 		f.Renames, f.RenamedTo = old.Renames, old.RenamedTo
 	}
 	if t.info != nil {
-		f.Ordered = t.info.Config.Metadata[registry.MetaOrdered] == "true"
+		f.Ordered = registry.OrderOf(t.info.Config).Ordered
 	}
 	for _, source := range t.consumers() {
 		if _, err := c.bus.JS.PurgeSubject(ctx, c.bus.Names.EventsStream(), c.bus.Names.ReplaySubject(t.name, source, ">")); err != nil {
