@@ -54,11 +54,16 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	var written, reviewed time.Time
 	cancels := canceller{pool: pool, key: floors.Cancel.Key(event.KeyToken(pool.bus.Instance)), runs: map[roster.Cancellation]*delivery{}}
 	divisions := newDivisionWatch(pool)
+	reconnects := pool.bus.Conn.Stats().Reconnects
 	for mayRegister := false; ; {
 		hung := pool.hungHandlers()
 		starved := pool.starved()
 		busy := pool.busyHandlers()
 		runs := pool.sampleRuns()
+		if n := pool.bus.Conn.Stats().Reconnects; n != reconnects { // NATS may have lost the record, and the relay asks for the runs
+			reconnects = n
+			written = time.Time{}
+		}
 		if divisions.update(&p, subs) {
 			written = time.Time{}
 		}
@@ -94,7 +99,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			if err == nil {
 				divisions.check(ctx, withoutWaiting(p))
 			}
-			if bus.Unreachable(err) {
+			if bus.Unreachable(err) || err != nil && mayRegister && len(runs) > 0 {
 				written = time.Time{} // retry soon: a recall waits only for the listed processes
 			}
 			if err != nil && ctx.Err() == nil {

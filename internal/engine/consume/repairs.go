@@ -135,7 +135,11 @@ func (w *connectionWait) AwaitsRepair(ctx context.Context, s sibling.Session) bo
 		}
 		return true
 	}
-	return d.r.pool.keepers.Doubts(ctx, d.r.sub.database(&d.event), s) || d.repairStep() != runNow
+	keepers, db := d.r.pool.keepers, d.r.sub.database(&d.event)
+	if keepers.Doubts(ctx, db, s) || d.repairStep() != runNow {
+		return true
+	}
+	return d.line.isHead && keepers.MissesEarlier(ctx, db, s, d.r.sub.Name, &d.event, d.meta.Sequence.Stream)
 }
 
 // NoteEffect implements [sibling.Recall].

@@ -67,6 +67,7 @@ type keeper struct {
 	answered int             // how many of them a sync has answered
 	failing  bool            // the last ones got no answer, so connections compare nothing until a sync succeeds
 	heard    int64           // the highest counter of a loss that another process has found
+	unnoted  unnoted
 
 	// Only sync uses these.
 	keyless  map[readerKey]bool // since the last raise, a handler has written an event without an idempotency key
@@ -77,7 +78,8 @@ type keeper struct {
 type unmarked struct {
 	first   map[workKey]uint64 // the lowest stream sequence that has succeeded
 	effects map[readerKey][]marks.Effect
-	count   int // of the effects, listed or not
+	count   int  // of the effects, listed or not
+	suspect bool // see [marks.Work]
 }
 
 func newUnmarked() unmarked {
@@ -109,6 +111,7 @@ func (u *unmarked) add(later unmarked) {
 		}
 	}
 	u.count = count
+	u.suspect = u.suspect || later.suspect
 }
 
 // A readerKey identifies a [marks.Reader].
@@ -217,10 +220,14 @@ func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
 				failures = 0
 			}
 		}
+		pause := retry.Delay(max(failures, 1), raiseInterval, compareInterval)
+		if k.hasWork() && k.refusals == 0 { // only this process can name those effects after a failover
+			pause = min(pause, raiseInterval)
+		}
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
-		case <-time.After(retry.Delay(max(failures, 1), raiseInterval, compareInterval)):
+		case <-time.After(pause):
 		}
 	}
 	k.leave(context.WithoutCancel(ctx))
@@ -268,6 +275,9 @@ func (k *keeper) sync(ctx context.Context, timeout time.Duration) (ok bool) {
 	k.logLosses(found)
 	if err == nil {
 		clear(k.keyless)
+		if err := k.listUnnoted(ctx); err != nil {
+			k.logFailure(err)
+		}
 		return k.publishStanding(ctx)
 	}
 	k.logFailure(err)
@@ -316,6 +326,7 @@ func (k *keeper) describe(u unmarked) (work []marks.Work) {
 	for key, w := range readers {
 		w.Keyless = k.keyless[key]
 		w.Effects = u.effects[key]
+		w.Suspect = u.suspect
 		w.Unlisted = u.count > maxEffects
 		w.CanWait = k.keepers.CanWait(key.subscription)
 		_, moved := k.keepers.movedAway.Load(key)

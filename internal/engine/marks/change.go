@@ -29,6 +29,25 @@ type Change struct {
 	Counter       int64    `json:"counter"`                 // the last one on the former server
 	Subscriptions []string `json:"subscriptions,omitempty"` // those that a repair would concern
 	Unchecked     []string `json:"unchecked,omitempty"`     // the processes that have not looked for their last effects
+	// At has a stream sequence for each subscription: about where its marked work had come to.
+	At map[string]uint64 `json:"at,omitempty"`
+}
+
+// Doubted returns the change of server that was in doubt at the last [Keeper.Sync], or nil.
+func (k *Keeper) Doubted() *Change { return k.doubted }
+
+// IsDoubted reports whether a change of the database's server is still in doubt.
+func (s Standing) IsDoubted(ctx context.Context, store Store) (bool, error) {
+	c, err := store.changeInDoubt(ctx, s.id)
+	return c != nil, err
+}
+
+func (s Store) changeInDoubt(ctx context.Context, markID string) (*Change, error) {
+	all, err := s.Rewinds(ctx)
+	if c := all.Changes[markID]; c.doubt(s.now()) != nil {
+		return c, err
+	}
+	return nil, err
 }
 
 // Alarming reports whether effects may be lost that no process can name.
@@ -75,7 +94,12 @@ func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []W
 
 // describeChange lists the processes whose last effects the mark does not cover.
 func (k *Keeper) describeChange(ctx context.Context, c *comparison, now time.Time) (*Change, error) {
-	change := &Change{Period: c.period(now), Counter: c.copy.Counter}
+	change := &Change{Period: c.period(now), Counter: c.copy.Counter, At: map[string]uint64{}}
+	for _, r := range c.copy.Readers {
+		if r.CanWait {
+			change.At[r.Subscription] = max(change.At[r.Subscription], r.At)
+		}
+	}
 	for _, l := range c.losses(change.Period, c.copy.Counter) {
 		if len(l.Parts) > 0 && !slices.Contains(change.Subscriptions, l.Subscription) {
 			change.Subscriptions = append(change.Subscriptions, l.Subscription)

@@ -9,7 +9,8 @@
 //
 // The counter cannot prove the loss of the last seconds. So a process remembers each [Effect] until the next raise, and
 // looks for their notes when it finds another server. A missing note proves a loss too. The [Change] of server is a doubt
-// until every process has looked. One that has died cannot, and then the doubt raises an alarm.
+// until every process has looked. One that has died cannot, and then the doubt raises an alarm. Meanwhile an ordered
+// subscriber's event looks for the notes of its aggregate's earlier events, which the stream still has.
 //
 // The events of the database's own outbox need a repair only to keep their order, since their rows went back too. But those
 // that it had sent have vanished, and their keys may be used again. Its relay stores that period as a [Rewind].

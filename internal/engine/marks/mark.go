@@ -93,6 +93,7 @@ type reader struct {
 	Worked  map[string]int64 `json:"worked,omitempty"`  // by source id: the last success
 	Keyless int64            `json:"keyless,omitempty"` // its handler wrote an event without a key
 	Renamed map[string]int64 `json:"renamed,omitempty"` // by the subscription's former name
+	At      uint64           `json:"at,omitempty"`      // no counter, but the first stream sequence of its latest marked work
 }
 
 // Work is what a reader has done since the last raise.
@@ -103,6 +104,7 @@ type Work struct {
 
 	Effects  []Effect // in the order of their commits
 	Unlisted bool     // there were more effects than a process remembers
+	Suspect  bool     // one of them is another process's, and seems to be missing
 }
 
 // A Keeper compares and raises the mark of one database. Only one goroutine may use it.
@@ -114,6 +116,7 @@ type Keeper struct {
 	id       string
 	raisedAt time.Time
 	standing Standing
+	doubted  *Change // see [Keeper.Doubted]
 }
 
 // A comparison is a database's mark beside its copy.
@@ -249,7 +252,7 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		return nil, errReadOnly
 	}
 	now := k.Store.now().UTC()
-	moved := k.standing.differsFrom(&c) || c.changedServer()
+	moved := k.standing.differsFrom(&c) || c.changedServer() || slices.ContainsFunc(work, func(w Work) bool { return w.Suspect })
 	var missing missingWork
 	if moved {
 		if missing, err = k.findMissing(ctx, &c, work); err != nil {
@@ -276,6 +279,9 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 	})
 	if err == nil && moved {
 		err = k.noteChangeOfServer(ctx, &c, work, slices.ContainsFunc(found, (*Loss).Proven), now)
+	}
+	if err == nil && (moved || k.standing == Standing{} || k.doubted != nil) {
+		k.doubted, err = k.Store.changeInDoubt(ctx, c.nextID)
 	}
 	if err != nil {
 		return found, err
@@ -341,6 +347,9 @@ func (m *mark) add(work []Work, counter int64, now time.Time) {
 		r.SeenAt = now
 		for source := range w.First {
 			r.Worked = raised(r.Worked, source, counter)
+		}
+		if at := slices.Max(append(slices.Collect(maps.Values(w.First)), 0)); at > 0 {
+			r.At = at
 		}
 		if w.Keyless {
 			r.Keyless = max(r.Keyless, counter)

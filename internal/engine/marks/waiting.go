@@ -40,7 +40,14 @@ func (s Standing) differsFrom(c *comparison) bool {
 func (s Standing) Holds(ctx context.Context, store Store, connection Database) (bool, error) {
 	k := Keeper{Store: store, DB: connection, id: s.id}
 	c, err := k.compare(ctx)
-	return err == nil && !s.differsFrom(&c), err
+	if err != nil || s.differsFrom(&c) || c.changedServer() {
+		return false, err
+	}
+	if s != (Standing{}) {
+		return true, nil
+	}
+	doubted, err := store.changeInDoubt(ctx, c.nextID) // from before the process has started
+	return doubted == nil, err
 }
 
 // unapproved returns the lowest counter of each database's proven losses whose repair needs an approval.

@@ -31,7 +31,9 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		return nil
 	}
 	return func(ctx context.Context, b mesh.Batch[T]) error {
+		attempts := make([]sibling.Recall, len(b))
 		for i := range b {
+			attempts[i] = sibling.RecallOf(b[i].Context())
 			db.noteIfSuperseded(&b[i].Event, b[i].Note)
 			sibling.BeforeNote(b[i].Context())
 		}
@@ -49,7 +51,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			}
 			return err
 		}
-		splittable, err := db.onceAll(ctx, notes, afterInsert, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+		splittable, err := db.onceAll(ctx, notes, attempts, afterInsert, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
 			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
 				return errWithdrawn
 			}
@@ -227,7 +229,7 @@ var errSomeNoted = errors.New("some of the events were handled before")
 //
 // A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
 // but not all are new, as after a crash, a second transaction inserts them one by one.
-func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, inserted func(anydriver.Conn, []Note) error,
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, attempts []sibling.Recall, inserted func(anydriver.Conn, []Note) error,
 	fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (splittable bool, err error) {
 	insert := insertTogether[Tx]
 	var call handlerCall[Tx]
@@ -248,7 +250,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, inserted func(anydr
 			}
 			var run readmodel.Run
 			if len(fresh) > 0 {
-				if err := db.checkMark(ctx, t); err != nil {
+				if err := db.checkMark(ctx, t, attempts...); err != nil {
 					return err
 				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {

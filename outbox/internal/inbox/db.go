@@ -144,7 +144,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 				if sibling.IsWithdrawn(ctx) {
 					return errWithdrawn
 				}
-				if err := db.checkMark(ctx, t); err != nil {
+				if err := db.checkMark(ctx, t, sibling.RecallOf(ctx)); err != nil {
 					return err
 				}
 				if first, err = db.passFence(ctx, t.AnyDriver(), n); err != nil {

@@ -47,17 +47,21 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 // errAwaitsRepair hands an event back, as in an outage.
 var errAwaitsRepair = mesh.Postpone(outagePostponement, sibling.ErrAwaitsRepair)
 
-// checkMark returns an error if the handler must wait for a repair. The transaction has inserted its notes.
-func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx]) error {
-	attempt := sibling.RecallOf(ctx)
-	if attempt == nil || !attempt.ComparesMark() {
+// checkMark returns an error if one of the attempts must wait for a repair. The transaction has inserted their notes.
+func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx], attempts ...sibling.Recall) error {
+	if attempts[0] == nil || !attempts[0].ComparesMark() { // they are of one subscription
 		return nil
 	}
 	s := &session{attempt: ctx, id: t.Session(), tx: t.AnyDriver(), schema: db.Schema}
-	if attempt.AwaitsRepair(ctx, s) {
-		return errAwaitsRepair
+	for _, attempt := range attempts {
+		if attempt.AwaitsRepair(ctx, s) {
+			return errAwaitsRepair
+		}
+		if s.broken != nil {
+			return s.broken
+		}
 	}
-	return s.broken
+	return nil
 }
 
 // A session implements [sibling.Session].

@@ -36,6 +36,10 @@
 //     the outcome of the stored message. The relay looks up the messages that are too old for that.
 //   - NATS loses a message or an outcome: only the head's row names the message, so only the head is sent again.
 //     If the stream has dropped the message, a process may still have it, so the line first waits for twice AckWait.
+//   - Postgres changes servers or loses a row, or NATS loses its store: a handler may still run on a message that no row
+//     waits for. Its line sends nothing until that stray has ended; see the relay's line_strays.go.
+//   - A subscriber's database loses its last commits: a head first looks for the notes of its line's earlier events; see
+//     package markkeeper.
 //   - An operator skips or replays a head whose retry is not due: the line goes on at once. Otherwise the handler may be
 //     running, and the line waits for its outcome. A new relay does not know of that handler.
 //   - A repair or a refill reopens handled rows: they have the lowest places, and become the head in turn.

@@ -28,7 +28,7 @@ func (l *lines) review() (holding []*lineState) {
 		switch consumer := ln.key.Consumer; {
 		case l.mustHoldAll(ln):
 			holding = append(holding, ln)
-		case ln.flight == nil && open && l.routes.accepts(consumer) && !l.fair.isQueued(ln.key, ln.queue[0]):
+		case ln.flight == nil && open && l.routes.accepts(consumer) && !l.strays.hold(ln.key) && !l.fair.isQueued(ln.key, ln.queue[0]):
 			l.makeReady(ln)
 		}
 	}

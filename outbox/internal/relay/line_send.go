@@ -170,13 +170,13 @@ func (l *lines) advance(ctx context.Context, list []*lineState, loaded map[int64
 	return err
 }
 
-// mayLeave reports whether the line's owner takes a message in order now.
+// mayLeave reports whether the line's owner takes a message in order now, and no stray may still run.
 func (l *lines) mayLeave(ln *lineState, loaded map[int64]*item) bool {
 	if !l.routes.inOrder(ln.key.Consumer) {
 		ln.mustHold = true // the check releases held rows
 		return false
 	}
-	if len(ln.queue) > 0 && loaded[ln.queue[0]] != nil || l.routes.accepts(ln.key.Consumer) {
+	if !l.strays.hold(ln.key) && (len(ln.queue) > 0 && loaded[ln.queue[0]] != nil || l.routes.accepts(ln.key.Consumer)) {
 		return true
 	}
 	ln.from = 0
@@ -303,7 +303,9 @@ func (l *lines) load(ctx context.Context, plans []*plan, loaded map[int64]*item)
 	}
 	l.recordSizes(got)
 	l.watcher.confirmOwners(ctx, got.items)
+	uncopied := l.copyReplays(ctx, got.items) // the reader may never meet these rows
 	for _, it := range got.items {
+		it.due = it.due && !uncopied[it]
 		loaded[it.seq] = it
 	}
 	if got.more {

@@ -35,18 +35,29 @@ func (t *tapCopies) tapsLoop(ctx context.Context) error {
 
 // tellCopier returns the rows that may be sent. A replay that was never sent waits for its copies; a later scan finds it again.
 func (r *reader) tellCopier(ctx context.Context, items []*item) []*item {
-	var replays []tapcopy.Replay
-	unsent := map[*item]bool{}
 	for _, it := range items {
-		if isSource := r.copier.Saw(it.event.Consumer, it.seq); isSource && it.publishable && it.event.Generation > 0 {
+		r.copier.Saw(it.event.Consumer, it.seq)
+	}
+	if uncopied := r.copyReplays(ctx, items); len(uncopied) > 0 {
+		return slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return uncopied[it] })
+	}
+	return items
+}
+
+// copyReplays makes the copies that taps lack of the replays among items. If that fails, it returns the replays that must wait.
+func (r *reader) copyReplays(ctx context.Context, items []*item) (uncopied map[*item]bool) {
+	var replays []tapcopy.Replay
+	uncopied = map[*item]bool{}
+	for _, it := range items {
+		if it.publishable && it.event.Generation > 0 && r.copier.Saw(it.event.Consumer, it.seq) {
 			replays = append(replays, tapcopy.Replay{Consumer: it.event.Consumer, ID: it.event.ID, Seq: it.seq})
-			unsent[it] = !it.publishedBefore && it.tracked == store.TrackReplay
+			uncopied[it] = !it.publishedBefore && (it.tracked == store.TrackReplay || it.tracked == store.TrackHeld)
 		}
 	}
 	if r.copier.CopyReplayed(ctx, replays) == nil {
-		return items
+		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(items), func(it *item) bool { return unsent[it] })
+	return uncopied
 }
 
 func (t *tapCopies) Begin(first string, lockTimeout time.Duration) *pgx.Batch {

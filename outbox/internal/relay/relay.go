@@ -72,9 +72,10 @@ type Relay struct {
 	formerLease    *lease                // of the last session; it knows a later renewal than the checkpoint
 	checkedLease   *lease                // of the last session that has compared the database with the checkpoint
 	clock          dbClock
-	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
-	sawOriginal    bool  // this Run has found a database that is no copy, so a copy is no longer fatal
-	hadSchema      bool  // a session has found the schema in order
+	messagesLostAt time.Time // by the mesh's clock; zero unless handlers may still run on messages that NATS has lost
+	strandedCursor int64     // seq at which strandedLoop resumes its search for overlooked rows
+	sawOriginal    bool      // this Run has found a database that is no copy, so a copy is no longer fatal
+	hadSchema      bool      // a session has found the schema in order
 	awaitsAdoption bool
 
 	health   health

@@ -145,6 +145,9 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 		}
 		gone = append(gone, lost...)
 	}
+	if renewed || len(gone) > 0 {
+		r.messagesLostAt = r.m.Now()
+	}
 	if err := r.flagLost(ctx, gone); err != nil {
 		return err
 	}

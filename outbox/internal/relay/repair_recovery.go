@@ -42,6 +42,8 @@ type dbCheckpoint struct {
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 	// Recovered is when Unsure was set, by the mesh's clock.
 	Recovered time.Time `json:"recovered,omitzero"`
+	// Strays has the stream sequences of the messages that their lines must wait for; see [stray].
+	Strays []uint64 `json:"strays,omitempty"`
 	// Provisional says that the session had not begun to work; see [lease.checkpointPosition].
 	Provisional bool `json:"provisional,omitempty"`
 	// Repairs is always true. Without it, a forgotten `jetmesh recover` of 0.8 would leave this outbox out in silence.
@@ -116,6 +118,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 		if natsconn.SameOrCopyOf(stream, earlier.Stream) {
 			r.checkpoint.Unsure = earlier.Unsure
 			r.checkpoint.Recovered = earlier.Recovered
+			r.checkpoint.Strays = earlier.Strays
 		}
 	}
 	defer func() {
@@ -174,6 +177,11 @@ func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *j
 		if err != nil {
 			return err
 		}
+		strays, err := r.findStrays(ctx, owners, d.sent)
+		if err != nil {
+			return err
+		}
+		r.checkpoint.Strays = append(r.checkpoint.Strays, strays...)
 	} else {
 		r.topics.log.Recover(ctx, only...) // a lost rebuild need not have sent a message
 	}
@@ -227,11 +235,11 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages, only []
 
 // awaitNATS repeats a read until it succeeds, or has failed for NATSOutage. An error ends the session, and the next one
 // begins the recovery again.
-func (r *recovery) awaitNATS(ctx context.Context, read func() error) error {
+func (s *session) awaitNATS(ctx context.Context, read func() error) error {
 	err := read()
-	giveUp := time.Now().Add(r.tuning.NATSOutage)
+	giveUp := time.Now().Add(s.tuning.NATSOutage)
 	for b := retry.Start(100*time.Millisecond, time.Second); err != nil && ctx.Err() == nil && time.Now().Before(giveUp); {
-		r.logFault(zerolog.DebugLevel, err).Msg("cannot read failure records for the recovery, retrying")
+		s.logFault(zerolog.DebugLevel, err).Msg("cannot read from NATS for the recovery, retrying")
 		b.Wait(ctx)
 		err = read()
 	}

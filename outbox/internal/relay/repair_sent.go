@@ -27,16 +27,18 @@ const (
 
 // sentMessages is the result of comparing the outbox's latest messages with their rows.
 type sentMessages struct {
-	recorded   bool      // the database has every commit that led to a message, and has recorded the latest message
-	until      time.Time // if recorded, the outbox has sent nothing later
-	missing    []string  // ids of sent events whose row is missing
-	lastLost   time.Time // when the latest of them was sent
-	unsearched []string  // consumers whose unacked messages may belong to further missing rows
+	recorded   bool          // the database has every commit that led to a message, and has recorded the latest message
+	until      time.Time     // if recorded, the outbox has sent nothing later
+	missing    []string      // ids of sent events whose row is missing
+	vanished   []sentMessage // the messages that begin with such an event
+	lastLost   time.Time     // when the latest of them was sent
+	unsearched []string      // consumers whose unacked messages may belong to further missing rows
 }
 
 // A sentMessage is a message of this outbox in the events stream.
 type sentMessage struct {
 	id        string
+	consumer  string
 	streamSeq int64
 	at        time.Time
 	carried   []string // the ids of its run's other events
@@ -49,7 +51,7 @@ func (r *recovery) ownMessage(raw *jetstream.RawStreamMsg) (sentMessage, bool) {
 		return sentMessage{}, false
 	}
 	// The head of a message that is too large may lack its time.
-	m := sentMessage{id: e.ID, streamSeq: int64(raw.Sequence), at: cmp.Or(raw.Time, r.m.Now())}
+	m := sentMessage{id: e.ID, consumer: e.Consumer, streamSeq: int64(raw.Sequence), at: cmp.Or(raw.Time, r.m.Now())}
 	for _, other := range wire.EventsOf(raw.Header, raw.Data) {
 		if other.ID != e.ID && store.CheckUUID("id", other.ID) == nil {
 			m.carried = append(m.carried, other.ID)
@@ -204,6 +206,9 @@ func (r *recovery) compareRows(ctx context.Context, messages []sentMessage, sent
 			return true, nil
 		}
 		sent.recorded = false
+		if streamSeqs[0] == noRow {
+			sent.vanished = append(sent.vanished, m)
+		}
 		n := 1 + len(m.carried)
 		for i, id := range ids[:n] {
 			if streamSeqs[i] == noRow { // a row that is merely behind proves no loss: a refill changes no row

@@ -43,6 +43,8 @@ type session struct {
 
 	toPostgres, toNATS latency
 	readStatements     sync.Map // cache of the read statements' SQL, keyed by readStatementKey
+
+	strays strays
 }
 
 // loops are the loops of an open session.
@@ -222,6 +224,9 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	topics.log.EndMissedRuns(ctx)
 	publisher, err := newPublisher(ctx, s, routes, recovery)
 	if err != nil {
+		return nil, err
+	}
+	if err := recovery.loadStrays(ctx, publisher.stream, recovery.checkpoint.Strays); err != nil {
 		return nil, err
 	}
 	if err := s.markOldHeads(ctx, front, routes, publisher); err != nil {

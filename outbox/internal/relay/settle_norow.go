@@ -5,14 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/mesh"
 	"jetmesh/mesh/event"
 	"jetmesh/outbox/internal/store"
 )
@@ -27,14 +32,14 @@ const idsWithoutRows = `
 select u.id::text from unnest($1::uuid[]) u (id)
 where (select true from {{schema}}.outbox o where o.id = u.id) is null`
 
-// failuresWithoutRows returns, for each message, the failures whose retry was left to a row that does not exist.
+// failuresWithoutRows returns, for each message, the failures and returns whose next run was left to a row that does not exist.
 func (s *settler) failuresWithoutRows(ctx context.Context, got []outcomeMsg) ([][]*wire.Outcome, error) {
 	failures := make([][]*wire.Outcome, len(got))
 	var ids []string
 	for i, a := range got {
 		for j := range a.batch.Outcomes {
 			o := &a.batch.Outcomes[j]
-			if o.Counted && checkOutcome(o) == nil {
+			if (o.Counted || o.IsReturned()) && checkOutcome(o) == nil {
 				failures[i] = append(failures[i], o)
 				ids = append(ids, o.EventID)
 			}
@@ -57,7 +62,7 @@ func (s *settler) failuresWithoutRows(ctx context.Context, got []outcomeMsg) ([]
 	return failures, nil
 }
 
-// retryWithoutRows copies the messages of failures that have no row. It is safe to repeat.
+// retryWithoutRows copies the messages of failures that have no row, and skips the returned ones. It is safe to repeat.
 func (s *settler) retryWithoutRows(ctx context.Context, failures []*wire.Outcome) error {
 	if len(failures) == 0 {
 		return nil
@@ -69,9 +74,44 @@ func (s *settler) retryWithoutRows(ctx context.Context, failures []*wire.Outcome
 	var copies errgroup.Group
 	copies.SetLimit(maxConcurrentCopies)
 	for _, o := range failures {
-		copies.Go(func() error { return s.copyMessage(ctx, stream, o) })
+		copies.Go(func() error {
+			if o.IsReturned() {
+				return s.skipVanished(ctx, stream, o)
+			}
+			return s.copyMessage(ctx, stream, o)
+		})
 	}
 	return copies.Wait()
+}
+
+// skipVanished closes the failure record of an event that was returned to a row that is gone. Nothing would give the event
+// its turn, and its record would show the aggregate as blocked for ever.
+func (s *settler) skipVanished(ctx context.Context, stream jetstream.Stream, o *wire.Outcome) error {
+	acked, err := streamread.Head(ctx, stream, o.StreamSeq)
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read the message of event %s: %w", o.EventID, err)
+	}
+	m, own := s.recovery.ownMessage(acked)
+	owner := s.publisher.routes.subscription(m.consumer)
+	if !own || owner == "" {
+		return nil
+	}
+	records := meshaccess.Engine(s.m).Ledger
+	rec, revision, err := records.Record(ctx, owner, o.EventID)
+	if err != nil || rec == nil || rec.Closed() || rec.Exhausted || rec.Generation != o.Generation {
+		return err
+	}
+	rec.Generation++ // so that a redelivery does not run the handler
+	rec.Status = mesh.RecordSkipped
+	rec.NextRetryAt = time.Time{}
+	rec.DecidedBy = ledger.ByRelay
+	rec.Reason = "its outbox has lost the event"
+	rec.UpdatedAt = s.m.Now()
+	_, err = records.Store(ctx, rec, revision)
+	return err
 }
 
 // copyMessage publishes the copy at once. The failure record delays its handler until the retry is due.

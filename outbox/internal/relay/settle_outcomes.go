@@ -110,6 +110,7 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 		known := r.checkpoint
 		known.Database, provisional = r.lease.checkpointPosition()
 		known.Provisional = provisional
+		known.Strays = r.strays.sequences()
 		var err error
 		if metadata, err = known.metadata(); err != nil {
 			return nil, err

@@ -291,6 +291,29 @@ func TestEventThatWasSkippedBeforeItWasSentReachesATapOnlyByItsReplay(t *testing
 	}
 }
 
+// The replay's line finds it in the table, before any scan of the reader does.
+func TestReplayThatItsLineSendsReachesATap(t *testing.T) {
+	t.Parallel()
+	e, stats := newEnv(t), new(log)
+	e.start(owner(), stats.tap("stats"))
+	skipped := e.write(1, 1)[0]
+	o := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}
+	_, err := o.Skip(t.Context(), skipped, outbox.Action{Reason: "a mistake"})
+	e.must(err)
+	exhausted := e.Write(meshtest.Event("orders"))[0].Row.ID // so that each line asks the table
+	_, err = e.Pool.Exec(t.Context(), `update mesh.outbox set status = 'failed', tracked_status = 'failed' where id = $1`, exhausted)
+	e.must(err)
+	e.write(2, 2)
+	e.Relay(outbox.RelayConfig{PollInterval: 10 * time.Minute})
+	stats.expect(t, 2)
+	e.awaitRows(`status = 'dispatched'`, 2)
+	_, err = e.Pool.Exec(t.Context(), `update mesh.outbox set status = 'pending', tracked_status = 'held', generation = generation + 1 where id = $1`, skipped)
+	e.must(err)
+	e.write(3, 3)
+	e.awaitRows(`consumer = 'orders' and status = 'dispatched'`, 3)
+	e.awaitRows(ofStats, 3)
+}
+
 func TestReplayedEventKeepsItsPlaceAtATapThatIsBehind(t *testing.T) {
 	t.Parallel()
 	e, stats := newEnv(t), new(log)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -20,7 +21,8 @@ import (
 func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 	t.Parallel()
 	meshtest.Jobs(t)
-	for name, c := range map[string]struct{ noticed, recorded bool }{
+	for name, c := range map[string]struct{ noticed, recorded, meet bool }{
+		"outcomes meet the handover":   {meet: true},
 		"outcomes wait":                {noticed: true},
 		"outcomes wait, unnoticed":     {},
 		"only failure records survive": {noticed: true, recorded: true},
@@ -39,11 +41,12 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 					return pgx.BeginFunc(ctx, r.Pool, func(tx pgx.Tx) error { return fixture.Effect(ctx, tx, d) })
 				}))
 			}
-			settle := func() {
+			settle := func(meanwhile func()) {
 				_, stopHandlers := r.Handle(owner)
 				defer stopHandlers()
 				_, stop := r.Relay(outbox.RelayConfig{})
 				defer stop()
+				meanwhile()
 				meshtest.Await(t, "the owner to settle the events", func() bool {
 					return scan[bool](t, r.Env, `select bool_and(status = 'dispatched' and unowned is not true) from mesh.outbox`)
 				})
@@ -57,7 +60,7 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.recorded {
-				settle()
+				settle(func() {})
 				stream, err := l.Admin.Events(t.Context())
 				requireNoError(t, err)
 				requireNoError(t, stream.Purge(t.Context()))
@@ -71,9 +74,29 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 				forgetPosition(r, l.Admin)
 			}
 			r.Restore()
-			settle()
+			if c.meet {
+				settle(delayOutcomesUntilHandover(r, l.Admin))
+			} else {
+				settle(func() {})
+			}
 			r.RequireEffects(ids)
 		})
+	}
+}
+
+// delayOutcomesUntilHandover makes the handover slow. The function lets the relay have the outcomes while it runs.
+func delayOutcomesUntilHandover(r *fixture.Restorable, m *mesh.Mesh) func() {
+	exec(r.T, r.Env, `create function slowly() returns trigger language plpgsql as 'begin perform pg_sleep(0.5); return new; end';
+		create trigger slowly before update on mesh.outbox for each row when (old.unowned and new.status = 'pending') execute function slowly()`)
+	js, name := fixture.PatientJetStream(r.T, r.NC), m.Names.OutcomesDurable(scan[string](r.T, r.Env, fixture.SourceID))
+	_, err := js.PauseConsumer(r.T.Context(), m.Names.OutcomesStream(), name, time.Now().Add(time.Hour))
+	requireNoError(r.T, err)
+	return func() {
+		meshtest.Await(r.T, "the handover", func() bool {
+			return scan[bool](r.T, r.Env, `select exists (select from pg_stat_activity where wait_event = 'PgSleep')`)
+		})
+		_, err := js.ResumeConsumer(r.T.Context(), m.Names.OutcomesStream(), name)
+		requireNoError(r.T, err)
 	}
 }
 

@@ -270,6 +270,50 @@ func TestChangeOfServerAlertsIfAProcessCouldNotCheckItsWork(t *testing.T) {
 	})
 }
 
+// The process that has handled the second event is gone, and no mark covers that event.
+func TestNextEventOfAnAggregateProvesTheLossOfItsPredecessor(t *testing.T) {
+	for _, c := range []string{"lost", "lost, in a batch", "lost, before the process starts", "kept", "skipped"} {
+		t.Run(c, func(t *testing.T) {
+			withTwoServices(t, func(s *twoServices) {
+				s.shop.Relay(outbox.RelayConfig{})
+				onServer(s.t, s.billing, "first")
+				s.leaveWorkUnmarked()
+				loses := strings.HasPrefix(c, "lost")
+				if loses {
+					exec(s.t, s.billing, `delete from entry where n = 2; delete from mesh.inbox where handled_at = (select max(handled_at) from mesh.inbox)`)
+				}
+				want := []int{1, 2, 3}
+				if c == "skipped" {
+					s.write(s.shop, 1)
+					time.Sleep(time.Second)
+					id := scan[string](s.t, s.shop, `select id::text from mesh.outbox order by seq desc limit 1`)
+					_, err := s.shopOperator().Skip(s.t.Context(), id, outbox.Action{Reason: "a mistake"})
+					requireNoError(s.t, err)
+					want = []int{1, 2, 4}
+				}
+				onServer(s.t, s.billing, "second")
+				sub := s.subscription()
+				switch c {
+				case "lost, in a batch":
+					sub = outbox.HandleBatch(outbox.New(s.billing.Pool), charged, enterAll)
+				case "lost, before the process starts":
+					s.start(sub)()
+				}
+				s.write(s.shop, 1)
+				s.start(sub)
+				time.Sleep(30 * time.Second)
+				if loses {
+					s.expectAmounts(1)
+					s.expectHealth("waits for a repair")
+					s.recover(repair.Options{})
+					s.awaitEnd()
+				}
+				s.expectAmounts(want...)
+			})
+		})
+	}
+}
+
 // The flow is cancelled after the backup, so that its money is returned. The shipment that it awaits comes before
 // the operator does.
 //
