@@ -275,8 +275,10 @@ func (k *keeper) sync(ctx context.Context, timeout time.Duration) (ok bool) {
 	k.logLosses(found)
 	if err == nil {
 		clear(k.keyless)
+		k.refusals = 0
 		if err := k.listUnnoted(ctx); err != nil {
 			k.logFailure(err)
+			return false
 		}
 		return k.publishStanding(ctx)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -23,8 +24,13 @@ import (
 // After a change of server, the process that has lost an effect may be slow to say so, or dead. But the relay sends an
 // aggregate's event only after the earlier ones are settled. So an earlier event without a note or a failure proves a loss.
 
-// lookBack is how many stream sequences before the marked work a message may still have been running.
-const lookBack = 10_000
+const (
+	// A message from before the latest marked work may still have been running, if it is recent by both measures.
+	lookBack     = 1000 // stream sequences
+	lookBackTime = time.Minute
+
+	listingTimeout = 5 * time.Second // handlers wait meanwhile
+)
 
 type lineKey struct{ source, consumer, aggregateType, aggregateID string }
 
@@ -45,7 +51,7 @@ type sentEvent struct {
 // unnoted is a keeper's list of the sent events that had no note when it looked.
 type unnoted struct {
 	change *marks.Change
-	byLine map[lineKey][]sentEvent // it is replaced, not modified
+	byLine map[lineKey][]sentEvent
 }
 
 // listUnnoted fills k.unnoted once for each change of server that is in doubt, and empties it afterwards.
@@ -56,16 +62,21 @@ func (k *keeper) listUnnoted(ctx context.Context) error {
 			return nil
 		}
 		next.byLine = map[lineKey][]sentEvent{}
-		for subscription, at := range next.change.At {
-			if !k.serves(subscription) || !k.keepers.CanWait(subscription) {
+		reading, cancel := context.WithTimeout(ctx, listingTimeout)
+		defer cancel()
+		listed := map[readerKey]bool{}
+		for _, h := range k.keepers.handlers {
+			reader := readerKey{h.Subscription, h.Consumer}
+			if _, known := next.change.Reaches[h.Consumer]; !known || listed[reader] || k.keepers.byDatabase[h.DB] != k {
 				continue
 			}
-			sent, err := k.readSent(ctx, subscription, next.change, max(at, lookBack)-lookBack)
-			if err == nil {
-				sent, err = withoutNotes(ctx, k.mark.DB, subscription, sent)
+			listed[reader] = true
+			sent, err := k.readSent(reading, reader, next.change)
+			if err == nil || reading.Err() != nil { // a part is better than none
+				sent, err = withoutNotes(ctx, k.mark.DB, h.Subscription, sent)
 			}
 			if err != nil {
-				return fmt.Errorf("look for the notes of the last events of %s: %w", subscription, err)
+				return fmt.Errorf("look for the notes of the last events of %s: %w", h.Subscription, err)
 			}
 			for _, e := range sent {
 				next.byLine[e.line] = append(next.byLine[e.line], e)
@@ -78,38 +89,37 @@ func (k *keeper) listUnnoted(ctx context.Context) error {
 	return nil
 }
 
-// readSent returns the events for the database's handlers that were delivered before a change, from a stream sequence on.
-func (k *keeper) readSent(ctx context.Context, subscription string, change *marks.Change, from uint64) (sent []sentEvent, err error) {
+// readSent returns a reader's events that were delivered before a change, and that the mark may not cover.
+func (k *keeper) readSent(ctx context.Context, reader readerKey, change *marks.Change) (sent []sentEvent, err error) {
 	b := k.keepers.bus
 	stream, err := b.Events(ctx)
 	if err != nil {
 		return nil, err
 	}
-	durable, err := stream.Consumer(ctx, b.Names.OwnerDurable(subscription))
+	durable, err := stream.Consumer(ctx, b.Names.OwnerDurable(reader.subscription))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	info := durable.CachedInfo()
-	for _, filter := range append(info.Config.FilterSubjects, info.Config.FilterSubject) {
-		if filter == "" {
-			continue
-		}
-		source := streamread.Source{JS: b.JS, Stream: b.Names.EventsStream(), Subject: filter, Opened: stream}
-		err := source.Between(ctx, from, info.Delivered.Stream+1, func(m *streamread.Message) bool {
-			if m.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
-				for _, e := range wire.EventsOf(m.Header, m.Data) {
-					if k.handles(subscription, &e) {
-						sent = append(sent, describeSent(&e, m.Seq))
-					}
+	reach := change.Reaches[reader.consumer]
+	take := func(m *streamread.Message) bool {
+		isRecent := reach.Latest > 0 && m.Seq >= reach.Latest || m.Time.After(change.Since.Add(-lookBackTime))
+		if isRecent && m.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
+			for _, e := range wire.EventsOf(m.Header, m.Data) {
+				if k.handles(reader.subscription, &e) {
+					sent = append(sent, describeSent(&e, m.Seq))
 				}
 			}
-			return len(sent) < maxEffects && m.Time.Before(change.NoticedAt.Add(clockskew.Servers))
-		})
-		if err != nil {
-			return nil, err
+		}
+		return len(sent) < maxEffects && m.Time.Before(change.NoticedAt.Add(clockskew.Servers))
+	}
+	from := max(max(reach.Latest, lookBack)-lookBack, reach.First)
+	for _, subject := range []string{b.Names.ConsumerFilter(reader.consumer), b.Names.ReplaySubject(reader.subscription, reader.consumer, ">")} {
+		source := streamread.Source{JS: b.JS, Stream: b.Names.EventsStream(), Subject: subject, Opened: stream}
+		if err := source.Between(ctx, from, durable.CachedInfo().Delivered.Stream+1, take); err != nil {
+			return sent, err
 		}
 	}
 	return sent, nil
@@ -169,9 +179,9 @@ func (ks *Keepers) MissesEarlier(ctx context.Context, db sibling.Database, s sib
 		return false
 	}
 	k.mu.Lock()
-	known, standing := k.unnoted, k.standing
+	change, standing, earlier := k.unnoted.change, k.standing, slices.Clone(k.unnoted.byLine[lineOf(e)])
 	k.mu.Unlock()
-	earlier := slices.DeleteFunc(slices.Clone(known.byLine[lineOf(e)]), func(other sentEvent) bool {
+	earlier = slices.DeleteFunc(earlier, func(other sentEvent) bool {
 		return other.id == e.ID || other.place >= e.Sequence || other.streamSeq > streamSeq
 	})
 	if len(earlier) == 0 {
@@ -186,9 +196,9 @@ func (ks *Keepers) MissesEarlier(ctx context.Context, db sibling.Database, s sib
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.unnoted.byLine = nil // one proof stops the subscription
+	delete(k.unnoted.byLine, lost.line) // the keeper decides from here on
 	k.unmarked.suspect = true
-	k.unmarked.noteEffect(readerKey{subscription, e.Consumer}, marks.Effect{NoteKey: lost.keys[0], Source: e.Source, Began: known.change.Since, Ended: known.change.NoticedAt})
+	k.unmarked.noteEffect(readerKey{subscription, e.Consumer}, marks.Effect{NoteKey: lost.keys[0], Source: e.Source, Began: change.Since, Ended: change.NoticedAt})
 	k.doubts++
 	k.wake.Send()
 	return true

@@ -26,11 +26,10 @@ func NewProcess(instance string) string { return instance + runSeparator + uuid.
 // found its last effects there.
 type Change struct {
 	Period
-	Counter       int64    `json:"counter"`                 // the last one on the former server
-	Subscriptions []string `json:"subscriptions,omitempty"` // those that a repair would concern
-	Unchecked     []string `json:"unchecked,omitempty"`     // the processes that have not looked for their last effects
-	// At has a stream sequence for each subscription: about where its marked work had come to.
-	At map[string]uint64 `json:"at,omitempty"`
+	Counter       int64            `json:"counter"`                 // the last one on the former server
+	Subscriptions []string         `json:"subscriptions,omitempty"` // those that a repair would concern
+	Unchecked     []string         `json:"unchecked,omitempty"`     // the processes that have not looked for their last effects
+	Reaches       map[string]Reach `json:"reaches,omitempty"`       // by consumer, of the readers that can wait
 }
 
 // Doubted returns the change of server that was in doubt at the last [Keeper.Sync], or nil.
@@ -86,6 +85,8 @@ func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []W
 		next.Unchecked = slices.DeleteFunc(slices.Clone(found.Unchecked), func(process string) bool { return checked && process == k.Process })
 		if stored.doubt(now) != nil {
 			next.Period = next.Including(&stored.Period)
+			next.Reaches = maps.Clone(next.Reaches)
+			maps.Copy(next.Reaches, stored.Reaches)
 			next.Unchecked = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.Unchecked, stored.Unchecked))))
 		}
 		all.Changes[c.nextID] = &next
@@ -94,10 +95,10 @@ func (k *Keeper) noteChangeOfServer(ctx context.Context, c *comparison, work []W
 
 // describeChange lists the processes whose last effects the mark does not cover.
 func (k *Keeper) describeChange(ctx context.Context, c *comparison, now time.Time) (*Change, error) {
-	change := &Change{Period: c.period(now), Counter: c.copy.Counter, At: map[string]uint64{}}
+	change := &Change{Period: c.period(now), Counter: c.copy.Counter, Reaches: map[string]Reach{}}
 	for _, r := range c.copy.Readers {
 		if r.CanWait {
-			change.At[r.Subscription] = max(change.At[r.Subscription], r.At)
+			change.Reaches[r.Consumer] = r.Reach
 		}
 	}
 	for _, l := range c.losses(change.Period, c.copy.Counter) {

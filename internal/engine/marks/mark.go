@@ -93,7 +93,14 @@ type reader struct {
 	Worked  map[string]int64 `json:"worked,omitempty"`  // by source id: the last success
 	Keyless int64            `json:"keyless,omitempty"` // its handler wrote an event without a key
 	Renamed map[string]int64 `json:"renamed,omitempty"` // by the subscription's former name
-	At      uint64           `json:"at,omitempty"`      // no counter, but the first stream sequence of its latest marked work
+
+	Reach Reach `json:"reach,omitzero"`
+}
+
+// A Reach is the part of the events stream in which a reader has worked with its current handlers.
+type Reach struct {
+	First  uint64 `json:"first"`  // its earlier messages may have had plain handlers
+	Latest uint64 `json:"latest"` // the first message of its latest marked work
 }
 
 // Work is what a reader has done since the last raise.
@@ -343,13 +350,16 @@ func (m *mark) add(work []Work, counter int64, now time.Time) {
 			r.Renamed = raised(r.Renamed, r.Subscription, counter)
 			delete(r.Renamed, w.Subscription)
 		}
+		if r.Subscription != w.Subscription || !maps.Equal(r.Types, w.Types) {
+			r.Reach = Reach{}
+		}
 		r.Reader = w.Reader
 		r.SeenAt = now
 		for source := range w.First {
 			r.Worked = raised(r.Worked, source, counter)
 		}
 		if at := slices.Max(append(slices.Collect(maps.Values(w.First)), 0)); at > 0 {
-			r.At = at
+			r.Reach = Reach{First: min(cmp.Or(r.Reach.First, at), at), Latest: at} // a new stream begins at 1
 		}
 		if w.Keyless {
 			r.Keyless = max(r.Keyless, counter)

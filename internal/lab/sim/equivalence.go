@@ -9,7 +9,7 @@ import (
 func Twin(h History) History {
 	racing := []string{"subscribe", "unsubscribe", "add-type", "retain", "set+created=now", "set+renamed=now"}
 	if slices.ContainsFunc(h.used(), func(f *feature) bool { return !isQuiet(f) }) || slices.ContainsFunc(racing, h.has) ||
-		h.has("script=hang") || h.has("script=stuck") || h.has("script=panic") || h.has("script=slow") { // a batch of mail would run again as a whole
+		h.has("script=hang") || h.has("script=stuck") || h.has("script=panic") || h.has("script=slow") || h.has("script=long") { // a batch of mail would run again as a whole
 		return nil
 	}
 	twin := slices.Clone(h)

@@ -25,7 +25,7 @@ var failures = feature{
 		{name: "retrying", lines: "{emit} script={fail|fail|flaky|postpone|poll|tomorrow}; {emit}; until {mark} failed"},
 		{name: "exhausted", lines: "{emit} script={poison|poison|bad|fail}; {emit}; until {mark} exhausted; wait 300ms"},
 		{name: "stuck", lines: "{emit} script=stuck; {emit}; until {mark} running"},
-		{name: "running", lines: "{emit} script={slow|slow|hang}; {emit}; until {mark} running"},
+		{name: "running", lines: "{emit} script={slow|long|hang}; {emit}; until {mark} running"},
 		{name: "failing", lines: "{emit} script={flaky|flaky|fail}; {emit}; until {mark} running"},
 		{name: "recovered", lines: "{emit} script=flaky; until {mark} handled; wait 300ms"},
 	},
@@ -75,6 +75,8 @@ func (w *world) follow(ctx context.Context, p payload, earlier int, timeout time
 	case p.Script == heavyFailureScript && broken && earlier < maxAttempts-1: // a receiver that failed on would keep its breaker open
 		time.Sleep(heavyTime)
 		return err
+	case p.Script == "long" && earlier == 0: // a repeat would overtake it
+		time.Sleep(timeout * 2 / 3)
 	case p.Script == "slow":
 		time.Sleep(2 * time.Second)
 	}

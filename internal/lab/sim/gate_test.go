@@ -21,6 +21,8 @@ type oldFault struct {
 }
 
 var oldFaults = []oldFault{
+	{"a call that outlasts its stream is overtaken", "call-outlasts-its-stream", [][3]string{
+		{"outbox/internal/relay/line_strays.go", "if lostAt.IsZero() ||", "if FAULT || lostAt.IsZero() ||"}}},
 	{"a failure from a lost stream lets followers pass", "failure-outlives-its-stream", [][3]string{
 		{"outbox/internal/relay/settle.go", "(u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "SQL_FAULT or @"}}},
 	{"subscribing after a lost store moves the place", "subscribe-after-a-lost-store", [][3]string{

@@ -144,7 +144,9 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 func checkLastRuns(w *world, f *facts) {
 	lastSuccess := func(r *reader, e *event) (last run) {
 		for _, run := range filter(f.runsOf(r.name, e.Mark), func(run run) bool { return run.succeeded }) {
-			last = run
+			if !run.ended.Before(last.ended) {
+				last = run
+			}
 		}
 		return last
 	}
@@ -158,8 +160,8 @@ func checkLastRuns(w *world, f *facts) {
 				byOperator := r.unordered[a.Mark] || r.excused[a.Mark] != "" || r.excused[b.Mark] != "" || w.skippedMark(a.Mark) || w.skippedMark(b.Mark)
 				frozen := !older.spoiled.IsZero() || w.history.has("freeze") && w.hit(older.began, older.began, older.process)
 				excused := byOperator || frozen || len(w.twins(r, a)) > 0 || w.rebuilt() || len(w.losses()) > 0 || a.consumer == "" && w.mayCatchUp(f, r, a, b)
-				if w.checks("last", excused, r.name, a.Mark, b.Mark) && older.began.After(newer.began) {
-					f.expect("last", r.name, "%s ran at %s, after the last run of the later %s", a.Mark, w.clock(older.began), b.Mark)
+				if w.checks("last", excused, r.name, a.Mark, b.Mark) && (older.began.After(newer.began) || older.ended.After(newer.ended)) {
+					f.expect("last", r.name, "%s ran until %s, after the last run of the later %s", a.Mark, w.clock(older.ended), b.Mark)
 				}
 			}
 		}

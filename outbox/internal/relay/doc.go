@@ -18,7 +18,8 @@
 //	fairness      fair_report.go           stores the state of the tenants' queues in NATS
 //	settle        settle_loop.go           applies outcomes, marks rows as dispatching, and advances relay_low
 //	applied       settle_applied.go        tells package recurrer up to what time all outcomes are applied
-//	lines         line_check.go            wakes the aggregates that an operator or the end of a stray has freed
+//	lines         line_check.go            wakes the aggregates whose held events an operator has freed
+//	strays        line_strays.go           wakes the aggregates that have waited for a message without a row
 //	reclaim       repair_reclaim.go        finds the rows whose message or outcome NATS has lost
 //	commands      repair_commands.go       sends compensation commands again after their bucket was lost
 //	stranded      repair_stranded.go       finds the rows that the reader missed after a reset of the sequence

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -39,8 +38,8 @@ const (
 )
 
 func (c *lineChecker) linesLoop(ctx context.Context) error {
+	c.awaitLostRuns(ctx)
 	opening, cancel := context.WithTimeout(ctx, maxOpeningWait)
-	c.awaitLostRuns(opening)
 	for c.awaitStoredOutcomes(opening) != nil && retry.Sleep(opening, 10*time.Millisecond) == nil { // the settler creates the durable
 	}
 	cancel()
@@ -48,7 +47,7 @@ func (c *lineChecker) linesLoop(ctx context.Context) error {
 	c.wake.signalNewRows()
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		began := time.Now()
-		err := errors.Join(c.checkStrays(ctx), c.checkHeld(ctx))
+		err := c.checkHeld(ctx)
 		pause = max(checkPause, 9*time.Since(began))
 		if err == nil {
 			began = time.Now()

@@ -11,7 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/private/meshaccess"
@@ -24,15 +25,16 @@ import (
 // until it has ended. There are three kinds:
 //
 //   - Postgres has changed servers, and the row is to be sent again.
-//   - The database has lost the row: the event has vanished.
+//   - The database has lost the row: the event has vanished. Its retry may be a copy of the message.
 //   - NATS has lost the message, and a process reports that its handler still runs.
 //
 // The checkpoint passes the first two kinds on to the next session.
 type stray struct {
-	key       line.Key
-	eventID   string
-	streamSeq uint64 // 0 if NATS has lost the message
-	vanished  bool
+	key        line.Key
+	eventID    string
+	streamSeq  uint64 // 0 if NATS has lost the message
+	generation int
+	isCopy     bool // see [settler.copyMessage]
 
 	answered    bool      // its process has stored an outcome; the mutex of strays guards it
 	deliveredAt time.Time // since when it is known to be delivered; only the check uses it
@@ -50,6 +52,10 @@ const (
 	// runsReportedIn is how long processes need to report their running handlers to a NATS that has come back.
 	runsReportedIn = roster.RunningAfter + roster.RunReportInterval + time.Second
 )
+
+func strayOf(e *mesh.Event, streamSeq uint64, isCopy bool) *stray {
+	return &stray{key: line.KeyOf(e), eventID: e.ID, streamSeq: streamSeq, generation: e.Generation, isCopy: isCopy}
+}
 
 func (all *strays) add(s *stray) {
 	all.mu.Lock()
@@ -97,11 +103,11 @@ func (all *strays) sequences() (seqs []uint64) {
 		}
 	}
 	slices.Sort(seqs)
-	return seqs
+	return seqs[max(len(seqs)-maxStrays, 0):]
 }
 
-// answered ends the strays that have an outcome, and returns their lines. A vanished event may have retries left, and a
-// handler may outlive its timeout, so the check decides about those.
+// answered ends the strays that have an outcome, and returns their lines. A handler may outlive its timeout, and a
+// retry may follow a failure, so the check decides about those.
 func (all *strays) answered(got []outcomeMsg) (freed []line.Key) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -116,7 +122,7 @@ func (all *strays) answered(got []outcomeMsg) (freed []line.Key) {
 					continue
 				}
 				s.answered = true
-				if !s.vanished || kindOf(o) != answerRetries {
+				if s.streamSeq == 0 || kindOf(o) != answerRetries {
 					all.removeLocked(s)
 					freed = append(freed, s.key)
 				}
@@ -161,10 +167,9 @@ func (r *recovery) findStrays(ctx context.Context, owners []mesh.Durable, sent s
 func (r *recovery) loadStrays(ctx context.Context, stream jetstream.Stream, seqs []uint64) error {
 	seqs = slices.Compact(slices.Sorted(slices.Values(seqs)))
 	seqs = seqs[max(len(seqs)-maxStrays, 0):] // the older ones are less likely to be unacked
-	found := make([]*stray, len(seqs))
 	reads, reading := errgroup.WithContext(ctx)
 	reads.SetLimit(replayConcurrency)
-	for i, seq := range seqs {
+	for _, seq := range seqs {
 		reads.Go(func() error {
 			raw, err := streamread.Head(reading, stream, seq)
 			if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -174,31 +179,14 @@ func (r *recovery) loadStrays(ctx context.Context, stream jetstream.Stream, seqs
 				return err
 			}
 			e, err := mesh.ParseMessage(raw.Header, raw.Data)
-			if _, own := r.ownMessage(raw); own && err == nil && raw.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
-				found[i] = &stray{key: line.KeyOf(&e), eventID: e.ID, streamSeq: seq}
+			if _, own := r.ownMessage(raw); own && err == nil && line.Joins(&e) {
+				r.strays.add(strayOf(&e, seq, raw.Header.Get(sibling.HeaderNoRow) != ""))
 			}
 			return nil
 		})
 	}
 	if err := reads.Wait(); err != nil {
 		return fmt.Errorf("read the messages that no row waits for: %w", err)
-	}
-	found = slices.DeleteFunc(found, func(s *stray) bool { return s == nil })
-	if len(found) == 0 {
-		return nil
-	}
-	ids := make([]string, len(found))
-	for i, s := range found {
-		ids[i] = s.eventID
-	}
-	rows, err := r.host.Rows(ctx, ids)
-	if err != nil {
-		return err
-	}
-	for _, s := range found {
-		_, hasRow := rows[s.eventID]
-		s.vanished = !hasRow
-		r.strays.add(s)
 	}
 	return nil
 }
@@ -209,36 +197,53 @@ func (c *lineChecker) awaitLostRuns(ctx context.Context) {
 	if lostAt.IsZero() || retry.Sleep(ctx, runsReportedIn-c.m.Now().Sub(lostAt)) != nil {
 		return
 	}
-	var running map[line.Key]roster.Run
+	ctx, cancel := context.WithTimeout(ctx, maxOpeningWait)
+	defer cancel()
+	var running map[line.Key][]roster.Run
 	if c.awaitNATS(ctx, func() (err error) { running, err = c.runningLines(ctx); return err }) != nil {
 		return
 	}
 	c.messagesLostAt = time.Time{}
-	for key, run := range running {
-		if run.Since.Before(lostAt.Add(time.Second)) { // by another clock
-			c.strays.add(&stray{key: key, eventID: run.EventID})
-			c.messagesLostAt = lostAt // for the next session
+	for key, runs := range running {
+		for _, run := range runs {
+			if run.Since.Before(lostAt.Add(clockskew.Processes)) {
+				c.strays.add(&stray{key: key, eventID: run.EventID})
+				c.messagesLostAt = lostAt // for the next session
+			}
 		}
 	}
 }
 
 // runningLines returns the long runs that processes report. A run names no consumer, so it stands for all of its subscription.
-func (c *lineChecker) runningLines(ctx context.Context) (map[line.Key]roster.Run, error) {
+func (c *lineChecker) runningLines(ctx context.Context) (map[line.Key][]roster.Run, error) {
 	processes, err := meshaccess.Engine(c.m).Registry.Processes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the running handlers: %w", err)
 	}
-	running := map[line.Key]roster.Run{}
+	running := map[line.Key][]roster.Run{}
 	for i, p := range processes {
 		for _, run := range roster.Runs(processes[i:i+1], c.m.Now()) {
 			if sub := p.Subscription(run.Subscription); sub != nil {
 				for consumer := range sub.Routes {
-					running[line.Key{Consumer: consumer, AggregateType: run.AggregateType, AggregateID: run.AggregateID}] = run
+					key := line.Key{Consumer: consumer, AggregateType: run.AggregateType, AggregateID: run.AggregateID}
+					running[key] = append(running[key], run)
 				}
 			}
 		}
 	}
 	return running, nil
+}
+
+// straysLoop runs the check. Other loops report a NATS that fails.
+func (c *lineChecker) straysLoop(ctx context.Context) error {
+	for pause := checkPause; retry.Sleep(ctx, pause) == nil; {
+		began := time.Now()
+		if err := c.checkStrays(ctx); err != nil {
+			c.log.Debug().Err(err).Msg("cannot check the messages that no row waits for")
+		}
+		pause = max(checkPause, time.Since(began))
+	}
+	return nil
 }
 
 // checkStrays ends the strays that will bring no outcome.
@@ -263,10 +268,9 @@ func (c *lineChecker) checkStrays(ctx context.Context) error {
 			}
 			owners[name] = owner
 		}
-		run, runs := running[s.key]
-		mayRun := runs && run.EventID == s.eventID
+		mayRun := slices.ContainsFunc(running[s.key], func(run roster.Run) bool { return run.EventID == s.eventID })
 		if s.streamSeq != 0 {
-			if mayRun, err = c.mayRun(ctx, s, owner, runs); err != nil {
+			if mayRun, err = c.mayRun(ctx, s, owner, len(running[s.key]) > 0); err != nil {
 				return err
 			}
 		}
@@ -298,9 +302,6 @@ func (c *lineChecker) mayRun(ctx context.Context, s *stray, owner mesh.Durable, 
 	if !answered && (runs || time.Since(s.deliveredAt) < max(2*owner.AckWait, runsReportedIn)) {
 		return true, nil
 	}
-	if !s.vanished {
-		return false, nil
-	}
 	rec, _, err := meshaccess.Engine(c.m).Ledger.Record(ctx, owner.Subscription, s.eventID)
-	return rec != nil && rec.Status == mesh.RecordFailed && !rec.Exhausted && !rec.WaitsInOutbox, err
+	return rec != nil && rec.Generation == s.generation && rec.Status == mesh.RecordFailed && !rec.Exhausted && (s.isCopy || !rec.WaitsInOutbox), err
 }

@@ -248,6 +248,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
 		"lines":        (&lineChecker{lines: lines, reclaimer: reclaimer}).linesLoop,
+		"strays":       (&lineChecker{lines: lines}).straysLoop,
 		"copies":       (&lineChecker{lines: lines}).copiesLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,

@@ -120,20 +120,23 @@ func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.tuning.SettleTimeout)
 	defer cancel()
-	err := s.applyOutcomes(ctx, got, settleRows)
+	withoutRows, err := s.failuresWithoutRows(ctx, got)
+	unsent := make([]error, len(got))
+	if err == nil {
+		for i := range got { // first, since the outcomes free their lines
+			unsent[i] = s.retryWithoutRows(ctx, withoutRows[i])
+		}
+		err = s.applyOutcomes(ctx, got, settleRows)
+	}
 	locked := isLockTimeout(err)
 	if locked {
 		s.log.Warn().Err(err).Msg("outbox rows are locked; their outcomes are stored later")
 		err = s.applyOutcomes(ctx, got, settleRows+skipLocked)
 	}
-	var withoutRows [][]*wire.Outcome
-	if err == nil {
-		withoutRows, err = s.failuresWithoutRows(ctx, got)
-	}
 	switch {
 	case err == nil:
 		for i, a := range got {
-			err := s.retryWithoutRows(ctx, withoutRows[i])
+			err := unsent[i]
 			if err != nil {
 				s.log.Warn().Err(err).Msg("failed events without a row cannot be sent again yet")
 			}

@@ -114,7 +114,8 @@ func (s *settler) skipVanished(ctx context.Context, stream jetstream.Stream, o *
 	return err
 }
 
-// copyMessage publishes the copy at once. The failure record delays its handler until the retry is due.
+// copyMessage publishes the copy at once. The failure record delays its handler until the retry is due. The
+// copy of a line's message holds that line.
 func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *wire.Outcome) error {
 	var e event.Event
 	acked, err := stream.GetMsg(ctx, o.StreamSeq)
@@ -141,5 +142,9 @@ func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *w
 	}
 	msg := e.Message(subject, wire.RetryWithoutRowID(e.ID, o.StreamSeq))
 	msg.Header.Set(sibling.HeaderNoRow, "1")
-	return natsconn.Of(s.m.JetStream()).PublishWithRetry(ctx, msg)
+	acks, errs := natsconn.Of(s.m.JetStream()).PublishAll(ctx, msg)
+	if errs[0] == nil && acked.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
+		s.strays.add(strayOf(&e, acks[0].Sequence, true))
+	}
+	return errs[0]
 }

@@ -122,17 +122,22 @@ func TestLineWaitsForACallThatOutlastsItsStream(t *testing.T) {
 
 // withVanishedRetry runs a test after the database has lost number 1, which fails until the test mends it. It has also
 // lost an event that was handled, whose line must go on although NATS cannot tell of its ack.
-func withVanishedRetry(t *testing.T, test func(b *callBook, vanished string, mend func())) {
+func withVanishedRetry(t *testing.T, fairBy string, test func(b *callBook, vanished string, mend func())) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		b := &callBook{t: t, env: meshtest.New(t)}
 		var mended atomic.Bool
+		var runs fixture.Runs
 		sub := b.subscription(func(d mesh.Delivery[int]) error {
+			if d.Data == 1 && runs.Add(d.ID) == 1 && fairBy != "" { // it fails after the loss, and leaves its retry to the row
+				time.Sleep(20 * time.Second)
+			}
 			if d.Data == 1 && !mended.Load() {
 				return errors.New("the line is busy")
 			}
 			return nil
 		})
+		sub.FairBy = fairBy
 		sub.MaxAttempts = 100
 		sub.Backoff = mesh.Backoff{Base: 10 * time.Second, Cap: 10 * time.Second}
 		b.env.Handle(sub)
@@ -140,7 +145,7 @@ func withVanishedRetry(t *testing.T, test func(b *callBook, vanished string, men
 		b.env.AwaitStatus(b.write("other", 0), outbox.StatusDispatched)
 		backup := takeSnapshot(t, b.env, outboxTables...)
 		vanished := b.write("a", 1)
-		b.env.AwaitStatus(vanished, outbox.StatusFailed)
+		meshtest.Await(t, "the first call", func() bool { return runs.Count(vanished) > 0 })
 		b.env.AwaitStatus(b.write("other", 0), outbox.StatusDispatched)
 		time.Sleep(5 * time.Second)
 		backup.putBack()
@@ -150,19 +155,23 @@ func withVanishedRetry(t *testing.T, test func(b *callBook, vanished string, men
 }
 
 func TestLineWaitsForTheRetryOfAVanishedEvent(t *testing.T) {
-	withVanishedRetry(t, func(b *callBook, _ string, mend func()) {
-		second := b.write("a", 2)
-		b.env.AwaitStatus(b.write("other", 0), outbox.StatusDispatched)
-		time.Sleep(2 * time.Minute)
-		b.expect()
-		mend()
-		b.env.AwaitStatus(second, outbox.StatusDispatched)
-		b.expect(1, 2)
-	})
+	for name, fairBy := range map[string]string{"in the stream": "", "left to the row": "tenant"} {
+		t.Run(name, func(t *testing.T) {
+			withVanishedRetry(t, fairBy, func(b *callBook, _ string, mend func()) {
+				second := b.write("a", 2)
+				b.env.AwaitStatus(b.write("other", 0), outbox.StatusDispatched)
+				time.Sleep(2 * time.Minute)
+				b.expect()
+				mend()
+				b.env.AwaitStatus(second, outbox.StatusDispatched)
+				b.expect(1, 2)
+			})
+		})
+	}
 }
 
 func TestVanishedEventThatReturnsToItsRowBlocksNothing(t *testing.T) {
-	withVanishedRetry(t, func(b *callBook, vanished string, _ func()) {
+	withVanishedRetry(t, "", func(b *callBook, vanished string, _ func()) {
 		m := b.env.NewMesh()
 		rec, _, err := m.Record(b.t.Context(), "calls", vanished)
 		requireNoError(b.t, err)

@@ -314,6 +314,23 @@ func TestNextEventOfAnAggregateProvesTheLossOfItsPredecessor(t *testing.T) {
 	}
 }
 
+func TestEventOfAFormerPlainHandlerProvesNoLoss(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		onServer(s.t, s.billing, "first")
+		stop := s.start(mesh.Handle(charged, func(ctx context.Context, d mesh.Delivery[int]) error {
+			return pgx.BeginFunc(ctx, s.billing.Pool, func(tx pgx.Tx) error { return enter(ctx, tx, d) })
+		}))
+		s.handle(1)
+		stop()
+		s.leaveWorkUnmarked()
+		onServer(s.t, s.billing, "second")
+		s.start(s.subscription())
+		s.write(s.shop, 1)
+		s.expectEntries(true)
+	})
+}
+
 // The flow is cancelled after the backup, so that its money is returned. The shipment that it awaits comes before
 // the operator does.
 //
