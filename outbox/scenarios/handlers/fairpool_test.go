@@ -4,7 +4,6 @@ package handlers
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,9 +18,11 @@ import (
 )
 
 func writeForTenant(env *meshtest.Env, n int, consumer, tenant string) {
-	e := meshtest.Event(consumer)
-	e.Headers = map[string]string{"tenant": tenant}
-	env.Write(slices.Repeat([]mesh.Event{e}, n)...)
+	events := meshtest.SeparateEvents(consumer, n)
+	for i := range events {
+		events[i].Headers = map[string]string{"tenant": tenant}
+	}
+	env.Write(events...)
 }
 
 //test:slow

@@ -102,6 +102,7 @@ func (h *history) startMesh() {
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 2 * time.Millisecond}
 	sub.AckWait = modelAckWait
 	sub.Concurrency = 64
+	sub.Unordered = true // the model knows neither lines nor messages that return to their rows
 	m.Handle(sub)
 	nc := h.runnerNC
 	stop := h.env.Run("mesh", func(ctx context.Context) error {

@@ -136,6 +136,7 @@ func TestOnceSQLWaitsForAConnectionWithoutAnAttempt(t *testing.T) {
 //test:slow
 func TestSQLEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t) // an ordered subscriber would wait for `jetmesh recover`
 	r := fixture.NewRestorable(t)
 	elsewhere := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	fixture.EffectTable(t, elsewhere)

@@ -32,7 +32,7 @@ func failMany(tb testing.TB, env *meshtest.Env, consumer string, n int) []outbox
 	for len(targets) < n {
 		events := make([]mesh.Event, min(n-len(targets), 500))
 		for i := range events {
-			events[i] = meshtest.Event(consumer)
+			events[i] = meshtest.Separate(consumer)
 			events[i].MaxRetries = mesh.NoRetries
 		}
 		for _, w := range env.Write(events...) {

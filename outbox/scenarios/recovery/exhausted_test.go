@@ -113,6 +113,7 @@ func TestRepairBringsBackWhatOnExhaustedDid(t *testing.T) {
 //test:slow
 func TestRelayBringsBackWhatOnExhaustedDidInItsOwnDatabase(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t) // an ordered subscriber would wait for `jetmesh recover`
 	r := fixture.NewRestorable(t)
 	handler := outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no such address"))

@@ -196,6 +196,7 @@ func TestEffectsThatARestoredBackupLacksAreHadAgain(t *testing.T) {
 		t.Fatalf("the backup has %d effects", n)
 	}
 	env.Relay(outbox.RelayConfig{})
+	fixture.RecoverWhenAsked(t, env, "orders")
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	if n := fixture.EffectsOf(t, env, id); n != 1 {
 		t.Errorf("the event has %d effects", n)

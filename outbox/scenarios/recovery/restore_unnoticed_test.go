@@ -31,13 +31,13 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	local := []mesh.Subscription{
 		ordered,
 		meshtest.Unordered(outbox.Handle(outbox.New(fixture.WrappedPool{Pool: r.Pool}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)),
-		outbox.Handle(outbox.New(r.Pool).WithSchema("billing"), mesh.RawRoute("bills", mesh.AnyType), fixture.Effect),
-		fixture.QuickRetries(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("retried", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		meshtest.Unordered(outbox.Handle(outbox.New(r.Pool).WithSchema("billing"), mesh.RawRoute("bills", mesh.AnyType), fixture.Effect)),
+		meshtest.Unordered(fixture.QuickRetries(outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("retried", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			if ran.Add(d.ID) == 1 {
 				return errors.New("not yet")
 			}
 			return fixture.Effect(ctx, tx, d)
-		})),
+		}))),
 	}
 	elsewhere := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	fixture.EffectTable(t, elsewhere)
@@ -60,6 +60,7 @@ func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 //test:slow
 func TestEffectsWhoseOutcomesNameNoInboxAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t) // an ordered subscriber would wait for `jetmesh recover`
 	r := fixture.NewRestorable(t)
 	subs := []mesh.Subscription{outbox.Handle(outbox.New(r.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect), fixture.PlainHandler("mail")}
 	r.Write(meshtest.Event("orders"), meshtest.Event("mail"))

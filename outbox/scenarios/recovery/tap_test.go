@@ -172,6 +172,7 @@ func TestTapHasEachEffectOnceAfterAFailoverOfItsOutbox(t *testing.T) {
 	p.Handle(fixture.QuickRetries(effectTap(p.Env, mesh.AnyType)))
 	awaitAudited(t, p.Env, outbox.StatusDispatched, 5)
 	p.FailOver(t)
+	fixture.RecoverWhenAsked(t, p.Env, "audit")
 	awaitAudited(t, p.Env, outbox.StatusDispatched, 5)
 	expectEffects(t, p.Env, ids, 1)
 }
