@@ -188,11 +188,18 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []cause) {
 	for _, h := range snap.Held {
 		held[h.Head] = int(h.Events)
 	}
+	blocksNothing := func(k mesh.BlockedKey) bool { // known only for the events of this outbox
+		return k.Head.Source != "" && k.Head.Source == snap.Relay.Source && len(snap.Held) < snapshot.MaxHeld && held[k.Head.EventID] == 0
+	}
 	for _, name := range slices.Sorted(maps.Keys(snap.Blocked)) {
-		if failing[name] {
+		fails, isEndpoint := failing[name]
+		keys := snap.Blocked[name]
+		if !isEndpoint { // an endpoint's events may wait in its queue
+			keys = slices.DeleteFunc(slices.Clone(keys), blocksNothing)
+		}
+		if fails || len(keys) == 0 {
 			continue
 		}
-		keys := snap.Blocked[name]
 		first, waiting := &keys[0], 0
 		for i := range keys {
 			waiting += held[keys[i].Head.EventID]

@@ -153,7 +153,7 @@ func (s *subject) stall() {
 	}
 	if still := s.Now.Sub(since); still >= stalledAfter {
 		c := Condition{
-			State: Stalled, Level: attentionIf(s.waiting-s.waitingAsPlanned() > s.handlers[s.sub.Name]), Since: since,
+			State: Stalled, Level: attentionIf(s.waiting+s.heldByRunning()-s.waitingAsPlanned() > s.handlers[s.sub.Name]), Since: since,
 			Evidence: "has finished no event for " + minutes(still),
 			Remedy:   s.remedyOfCause(slowRemedy + " or their Limit"),
 		}

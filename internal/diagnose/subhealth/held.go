@@ -32,6 +32,16 @@ func readHeld(ctx context.Context, from Sources) ([]outbox.HeldAggregate, error)
 	return held, err
 }
 
+// heldByRunning counts the events that wait in their rows behind one that has not failed.
+func (s *subject) heldByRunning() (n int) {
+	for _, h := range s.Held {
+		if h.HeadInProgress && h.Blocked == 0 && slices.Contains(s.sub.Consumers, h.Consumer) {
+			n += int(h.Events)
+		}
+	}
+	return n
+}
+
 // held names the event behind which others have waited longest.
 func (s *subject) held() {
 	if s.sub.Durable == nil || s.waitsOnPurpose() {

@@ -95,10 +95,13 @@ func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Fac
 	var postponed []outbox.FailureGroup
 	read("postponed events", func() (err error) {
 		postponed, err = failureRows(ctx, from)
-		return err
-	})
-	read("held events", func() (err error) {
-		f.Held, err = readHeld(ctx, from)
+		// Events are held only behind a failed row or a message, so an idle mesh is spared the query.
+		if err != nil || len(postponed) > 0 || slices.ContainsFunc(subs, func(s mesh.SubscriptionState) bool { return s.Lag() > 0 }) {
+			read("held events", func() (err error) {
+				f.Held, err = readHeld(ctx, from)
+				return err
+			})
+		}
 		return err
 	})
 	reading.Wait()
