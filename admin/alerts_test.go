@@ -304,6 +304,7 @@ func TestProblemsOfSubscribersAlertOnce(t *testing.T) {
 		p.expectAlerts(
 			"outbox.dispatch-failed: 1 event exhausted in ledger", "subscription.unhealthy: billing needs attention",
 			"subscription.unserved: No process is running mail", "subscription.unserved: No process is running nobody",
+			"has kept 1 event waiting for 5 minutes behind event",
 		)
 	})
 }

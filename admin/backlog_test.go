@@ -33,7 +33,7 @@ func TestBacklogExplainsItself(t *testing.T) {
 		o.Handle(sub)
 		pace := func() client.Pace { return *look[client.Subscription](o, "/subscriptions/mail").Pace }
 		for range 12 {
-			o.write("mail", 1)
+			o.writeSeparate("mail", 1)
 			time.Sleep(10 * time.Second)
 		}
 		if p := pace(); p.Slots != 2 || p.Busy != 0 || p.RunSeconds != 1 || p.Trend != "" || p.CatchUpSeconds != 0 {
@@ -41,7 +41,7 @@ func TestBacklogExplainsItself(t *testing.T) {
 		}
 
 		seconds.Store(6)
-		o.write("mail", 100)
+		o.writeSeparate("mail", 100)
 		time.Sleep(90 * time.Second)
 		p := pace() // 70 events are left, which take 210 s
 		if p.Busy != 2 || p.RunSeconds != 6 || p.EarlierRunSeconds != 1 || p.PerMinute < 18 || p.PerMinute > 22 {
@@ -52,7 +52,7 @@ func TestBacklogExplainsItself(t *testing.T) {
 		}
 
 		for range 8 {
-			o.write("mail", 10)
+			o.writeSeparate("mail", 10)
 			time.Sleep(10 * time.Second)
 		}
 		if p := pace(); p.Trend != "not-falling" || p.CatchUpSeconds != 0 {
@@ -73,7 +73,7 @@ func TestSlotsThatAllHangGetANoticeWithinAMinute(t *testing.T) {
 				sub.Limit.Concurrency = limit
 				o.Handle(sub)
 			}
-			o.write(consumer, 10)
+			o.writeSeparate(consumer, 10)
 		}
 		time.Sleep(time.Minute)
 		for _, name := range []string{"plain", "limited"} {

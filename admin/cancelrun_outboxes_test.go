@@ -36,7 +36,7 @@ func TestCancelEndsOnlyItsRunAmongSeveralProcessesAndOutboxes(t *testing.T) {
 		sub.MaxAttempts = 1
 		sub.Timeout = time.Hour
 		shop.env.Handle(sub)
-		ids = append(ids, s.env.Write(meshtest.Event("mail"))[0].Row.ID)
+		ids = append(ids, s.env.Write(meshtest.Separate("mail"))[0].Row.ID)
 		meshtest.Await(t, "the event to hang", func() bool { return len(runs.all()) == i+1 })
 	}
 	instances := map[string]string{}

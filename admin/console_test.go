@@ -223,7 +223,7 @@ func TestOverview(t *testing.T) {
 		return len(o.Outboxes) == 1 && o.Outboxes[0].ConsoleUrl == "https://shop.example.com" && o.Outboxes[0].Own
 	})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
-	env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
+	env.Write(meshtest.SeparateEvents("orders", 2)...)
 	meshtest.Await(t, "the failures to be shown", func() bool {
 		o := overview()
 		return o.State == "attention" && o.Verdict == "1 problem needs attention." && o.Causes[0].Count == 2 && o.Causes[0].NeedsPerson && o.Causes[0].Consumer == "orders"
@@ -283,15 +283,16 @@ func TestCausesSumUpFailureGroups(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	other.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		if d.AggregateID == "bad" {
+		if d.AggregateType == "bad" {
 			return mesh.Permanent(errors.New("no stock"))
 		}
 		return mesh.RetryAfter(time.Hour, errors.New("the ledger is down"))
 	}))
 	other.Handle(mesh.Handle(mesh.RawRoute("loans", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no credit")) }))
-	bad := meshtest.Event("orders")
-	bad.AggregateID = "bad"
-	env.Write(bad, bad, meshtest.Event("orders"))
+	events := meshtest.SeparateEvents("orders", 3)
+	events[0].AggregateType = "bad"
+	events[1].AggregateType = "bad"
+	env.Write(events...)
 	other.Write(meshtest.Event("loans"))
 	made := s.ask("POST", base+"/compensation-commands", `{"consumer":"mall","commandType":"refund","aggregateType":"x","aggregateId":"1","maxRetries":0,"payload":{}}`)
 	command := decode[client.CommandEnqueued](t, made.body).Record.Id

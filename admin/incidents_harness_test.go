@@ -108,6 +108,13 @@ func (o *onCall) write(consumer string, n int) {
 	}
 }
 
+// writeSeparate writes n events that do not wait for each other.
+func (o *onCall) writeSeparate(consumer string, n int) {
+	for range n {
+		o.Write(meshtest.Separate(consumer))
+	}
+}
+
 // door lets a client into NATS while it is open.
 type door struct {
 	server *faketime.Server

@@ -73,16 +73,33 @@ func TestHandlersThatFinishNothingAndTypesWithoutAHandlerNeedAPerson(t *testing.
 		sub.Concurrency = 2
 		sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
 		o.Handle(sub, mesh.Handle(mesh.RawRoute("billing", "renamed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-		o.write("mail", 2)
-		o.write("billing", 1)
+		o.writeSeparate("mail", 2)
+		o.writeSeparate("billing", 1)
 		time.Sleep(110 * time.Second)
 		o.expectHealth("mail", "stalled notice")
 		o.expectFirst("no handler", "Deploy a handler")
-		o.expectHealth("billing", "retrying attention")
-		o.expectFinding("warning", "subscription.lag", "no process has a handler")
-		o.write("mail", 5)
+		o.expectHealth("billing", "blocked attention")
+		o.expectFinding("warning", "subscription.lag", "has had no handler for order.created")
+		o.writeSeparate("mail", 5)
 		time.Sleep(5 * time.Second)
 		o.expectFirst("mail has finished no event", "lock")
+		o.expectHealth("mail", "stalled attention")
+	})
+}
+
+//test:slow
+func TestStallNeedsAPersonIfEventsOfOneAggregateQueueUp(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+		sub.Concurrency = 2
+		sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
+		o.Handle(sub)
+		o.write("mail", 2)
+		time.Sleep(130 * time.Second)
+		o.expectHealth("mail", "stalled notice")
+		o.write("mail", 5)
+		time.Sleep(20 * time.Second)
 		o.expectHealth("mail", "stalled attention")
 	})
 }
@@ -95,7 +112,7 @@ func TestLongJobsWithAQueueNeedAPersonOnlyOnceTheyTimeOut(t *testing.T) {
 		sub.Concurrency = 1
 		sub.Timeout = 4 * time.Minute
 		o.Handle(sub)
-		o.write("export", 4)
+		o.writeSeparate("export", 4)
 		for range 7 {
 			time.Sleep(31 * time.Second)
 			o.expectNobodyCalled()
@@ -125,7 +142,7 @@ func TestLongJobExplainsOnlyTheWaitsThatItCauses(t *testing.T) {
 			sub.Concurrency = slots
 			sub.Timeout = 10 * time.Minute
 			o.Handle(sub)
-			o.write(consumer, 4)
+			o.writeSeparate(consumer, 4)
 		}
 		stalled := func() (consumers []string) {
 			for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
@@ -140,7 +157,7 @@ func TestLongJobExplainsOnlyTheWaitsThatItCauses(t *testing.T) {
 			t.Errorf("doctor calls %v stalled while their jobs run", got)
 		}
 		time.Sleep(50 * time.Second)
-		o.expectHealth("full", "retrying notice")
+		o.expectHealth("full", "blocked notice")
 
 		runStatements(t, o.Env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, tracked_status, next_retry_at, updated_at)
 			values (gen_random_uuid(), 'roomy', 't', 'a', '1', '{}', 'application/json', 't', 'failed', 'failed', now() - interval '4 minutes', now() - interval '4 minutes')`)
@@ -180,11 +197,11 @@ func TestRetryingEventNeitherHidesABacklogNorCountsAsOne(t *testing.T) {
 		})
 		sub.Concurrency = 1
 		o.Handle(sub)
-		o.write("mail", 1)
+		o.writeSeparate("mail", 1)
 		time.Sleep(6 * time.Minute)
-		o.write("mail", 120)
+		o.writeSeparate("mail", 120)
 		time.Sleep(time.Minute)
-		o.expectHealth("mail", "retrying notice")
+		o.expectHealth("mail", "blocked notice")
 		if causes := look[client.Overview](o, "/overview").Causes; len(causes) != 1 {
 			t.Errorf("the retry's wait counts as a backlog: %+v", causes)
 		}

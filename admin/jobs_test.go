@@ -77,7 +77,7 @@ func failed(tb testing.TB, env *meshtest.Env, consumer string, n int) (ids []str
 	for len(ids) < n {
 		events := make([]mesh.Event, min(n-len(ids), 500))
 		for i := range events {
-			events[i] = meshtest.Event(consumer)
+			events[i] = meshtest.Separate(consumer)
 		}
 		for _, w := range env.Write(events...) {
 			ids = append(ids, w.Row.ID)

@@ -197,10 +197,11 @@ func TestRefillPassesNoEventThatAwaitsTheRouter(t *testing.T) {
 	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"ordered":true`), 201)
 	s.stop()
 	awaitCopies := func(want int) {
-		meshtest.Await(t, "the router's copies to be sent", func() bool {
-			var n int
-			err := env.Pool.QueryRow(t.Context(), `select count(*) from mesh.outbox where consumer <> 'orders' and status = 'dispatching'`).Scan(&n)
-			return err == nil && n == want
+		meshtest.Await(t, "the router's first copy to be sent, and the others to wait behind it", func() bool {
+			var sent, waiting int
+			err := env.Pool.QueryRow(t.Context(), `select count(*) filter (where status = 'dispatching'), count(*) filter (where status = 'pending')
+				from mesh.outbox where consumer <> 'orders'`).Scan(&sent, &waiting)
+			return err == nil && sent == 1 && waiting == want-1
 		})
 	}
 	gap := hookqueue.Gap{Consumer: "orders", Since: time.Now()}
