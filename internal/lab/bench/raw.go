@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
 
@@ -43,7 +44,11 @@ func (b *bench) rawMessage(e mesh.Event) (*nats.Msg, error) {
 	if err := b.complete(&e); err != nil {
 		return nil, err
 	}
-	return e.Message(b.mesh.Names.EventSubject(e.Consumer, e.Type), e.MsgID()), nil
+	msg := e.Message(b.mesh.Names.EventSubject(e.Consumer, e.Type), e.MsgID())
+	// Each event is the head of its line, and the stream is not replicated.
+	msg.Header.Set(wire.HeaderAfter, wire.AfterNothing)
+	msg.Header.Set(wire.HeaderServer, wire.ServerRun(b.nc))
+	return msg, nil
 }
 
 // complete fills in the fields that an event normally gets from its outbox row.
