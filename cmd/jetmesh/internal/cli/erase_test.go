@@ -72,7 +72,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	handlers := roles.As(o.Env, mesh.RoleHandler)
 	bridge, err := mesh.New(handlers.NC, mesh.Config{})
 	must(nil, err)
-	handlers.Handle(owner, mesh.Tap("archive", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle)), command.Bridge(command.Commands{Mesh: bridge}))
+	handlers.Handle(owner, meshtest.Unordered(mesh.Tap("archive", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), handle))), command.Bridge(command.Commands{Mesh: bridge}))
 	o.await("archive", "subs ls")
 	relay.Relay(outbox.RelayConfig{})
 	sent := make(chan string, 100)
@@ -128,7 +128,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	foreign := mesh.Event{ID: "e1", Source: "other-outbox", Consumer: "crm", Type: "t", AggregateType: "customer", AggregateID: "42", Payload: []byte(`"foreign"`)}
 	must(nil, relay.NC.PublishMsg(foreign.Message("mesh.events.crm.t", "e1")))
 	o.AwaitCount(outbox.StatusDispatched, 8)
-	o.AwaitCount(outbox.StatusFailed, 8)
+	o.AwaitCount(outbox.StatusFailed, 6) // at the owner, "dies" holds the later events
 	meshtest.Await(t, "four dead letters", func() bool {
 		s, err := m.Open(ctx, m.Names.DeadStream())
 		return err == nil && s.CachedInfo().State.Msgs == 4 && !slices.Contains(readStores(o).with("private-"), "MESH_OUTCOMES")

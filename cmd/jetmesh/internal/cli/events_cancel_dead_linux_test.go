@@ -5,7 +5,6 @@ package cli
 import (
 	"context"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +75,6 @@ func TestSubsShowCountsBriefRuns(t *testing.T) {
 	sub.Concurrency = 2
 	o.Handle(sub)
 	o.Relay(outbox.RelayConfig{})
-	o.Write(slices.Repeat([]mesh.Event{meshtest.Event("mail")}, 1500)...)
+	o.Write(meshtest.SeparateEvents("mail", 1500)...)
 	awaitScreen(t, "subs show mail", "2 of 2 busy", "about 2 running")
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -31,10 +32,12 @@ func (o *operatedMesh) failing() (mended *atomic.Bool) {
 // writeFailed writes events that fail, and waits until they have.
 func (o *operatedMesh) writeFailed(n int) (ids []string) {
 	o.t.Helper()
-	events := make([]mesh.Event, n)
-	for i := range events {
-		events[i] = meshtest.Event("mail")
-	}
+	return o.fail(slices.Repeat([]mesh.Event{meshtest.Event("mail")}, n))
+}
+
+// fail writes the events, and waits until they have failed.
+func (o *operatedMesh) fail(events []mesh.Event) (ids []string) {
+	o.t.Helper()
 	for _, w := range o.Write(events...) {
 		ids = append(ids, w.Row.ID)
 	}

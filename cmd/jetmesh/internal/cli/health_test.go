@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -47,7 +48,7 @@ func TestCommandsGiveOneVerdictOnASubscriber(t *testing.T) {
 	publish := func(amount int) {
 		t.Helper()
 		if err := outbox.New(o.Pool).InTx(t.Context(), func(_ context.Context, tx pgx.Tx) error {
-			_, err := outbox.New(nil).Publish(t.Context(), tx, topic.New("O-1", amount))
+			_, err := outbox.New(nil).Publish(t.Context(), tx, topic.New(fmt.Sprint("O", amount), amount))
 			return err
 		}); err != nil {
 			t.Fatal(err)

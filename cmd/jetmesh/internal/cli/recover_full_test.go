@@ -102,6 +102,7 @@ func runService(env *meshtest.Env, subs ...mesh.Subscription) (stop func()) {
 func runBilling(env *meshtest.Env) (stop func()) {
 	return runService(env, outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		mail := meshtest.Event("mail")
+		mail.AggregateID = d.ID // or its copy would wait unsent behind the first one, while no router runs
 		mail.IdempotencyKey = "invoice:" + d.ID
 		_, err := outbox.New(nil).Write(ctx, tx, mail)
 		return err

@@ -92,7 +92,7 @@ func TestManyAreReplayed(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	mended := o.failing()
-	ids := o.writeFailed(12)
+	ids := o.fail(meshtest.SeparateEvents("mail", 12))
 	meshtest.Await(t, "the failures to be listed", func() bool {
 		return answers[client.BatchPreview](o, exitOK, "events replay --subscriber mail --dry-run")[0].Count == len(ids)
 	})
@@ -153,7 +153,7 @@ func TestManyAreReplayed(t *testing.T) {
 
 	// By ids: what was dispatched is refused, each with its reason.
 	mended.Store(false)
-	more := o.writeFailed(3)
+	more := o.fail(meshtest.SeparateEvents("mail", 3))
 	mended.Store(true)
 	line := "events replay --yes --per-second 1000 " + strings.Join(append(more, ids[0]), " ")
 	o.expect(exitOK, ids[0], "", line+" --dry-run")

@@ -24,6 +24,7 @@ import (
 //test:slow
 func TestSubsCommands(t *testing.T) {
 	t.Parallel()
+	meshtest.Jobs(t) // no relay sends its messages, so an ordered subscriber would return them
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, nil, nc)
 	o := clitest.Operator{T: t, Path: clitest.Program(t), Env: []string{"JETMESH_NATS_URL=" + server.URL()}}
