@@ -4,12 +4,14 @@ package delivery
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/delay"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -87,6 +89,9 @@ func TestBacklogGoesByAtomicBatches(t *testing.T) {
 	_, away := env.Handle(s.On("orders"))
 	_, stop := env.Relay(outbox.RelayConfig{})
 	all := fixture.Events("orders", 2001)
+	for i := range all {
+		all[i].AggregateID = fmt.Sprint("O-", i)
+	}
 	env.Write(all[0])
 	env.AwaitCount(outbox.StatusDispatched, 1) // the outbox has its source id, the consumer its durable
 	away()
@@ -100,7 +105,9 @@ func TestBacklogGoesByAtomicBatches(t *testing.T) {
 	}
 	e := known.Event
 	e.Source = source
-	if _, err := js.PublishMsg(t.Context(), e.Message("mesh.events.orders."+e.Type, e.MsgID())); err != nil {
+	msg := e.Message("mesh.events.orders."+e.Type, e.MsgID())
+	msg.Header.Set(wire.HeaderAfter, wire.AfterNothing) // as a relay does
+	if _, err := js.PublishMsg(t.Context(), msg); err != nil {
 		t.Fatal(err)
 	}
 	relay := byBatches(t, env)

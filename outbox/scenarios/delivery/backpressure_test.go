@@ -214,7 +214,11 @@ func TestStopDoesNotWaitForNATSThatHangs(t *testing.T) {
 	env, server := fixture.OnChild(t)
 	fixture.Own(t, env, "orders")
 	_, stop := env.Relay(outbox.RelayConfig{})
-	fixture.InsertBulk(t, env, "orders", 1000, 1000)
+	events := meshtest.SeparateEvents("orders", 1000)
+	for i := range events {
+		events[i].Payload = []byte(`"` + strings.Repeat("x", 1000) + `"`)
+	}
+	env.Write(events...)
 	env.AwaitCount(outbox.StatusDispatching, 1000)
 	stop()
 	for tries := 1; ; tries++ {

@@ -84,8 +84,8 @@ func newChain(t *testing.T) *clusterChain {
 func (c *clusterChain) events(n int) []mesh.Event {
 	list := make([]mesh.Event, n)
 	for i := range list {
-		list[i] = meshtest.Event("orders")
-		list[i].AggregateID = fmt.Sprintf("fails-%d", failuresOf(i))
+		list[i] = meshtest.Separate("orders")
+		list[i].AggregateID = fmt.Sprintf("fails-%d/%s", failuresOf(i), list[i].AggregateID)
 	}
 	return list
 }

@@ -23,7 +23,7 @@ func TestRowsWaitForAnOwnerThatLags(t *testing.T) {
 	var s, quick fixture.Sink
 	env.Handle(quick.On("quick"))
 	env.Relay(outbox.RelayConfig{MaxLag: 10, BatchSize: 7})
-	env.Write(fixture.Events("slow", 100)...)
+	env.Write(meshtest.SeparateEvents("slow", 100)...)
 	env.Write(fixture.Events("quick", 100)...)
 	env.AwaitCount(outbox.StatusDispatched, 100)
 	js := fixture.RelayJetStream(t, env.NC)

@@ -158,7 +158,9 @@ func TestScheduledEventsWaitForARelayWithoutTheGrant(t *testing.T) {
 	fixture.Migrate(t, owner)
 	run(`revoke insert on mesh.outbox from ROLE`) // the migration has granted it for taps
 
-	w := e.Write(eventAt("due", time.Now().Add(-time.Hour)), eventAt("works", time.Time{}), eventAt("fails", time.Time{}))
+	fails := eventAt("fails", time.Time{})
+	fails.AggregateID = "another" // or it would hold the due event
+	w := e.Write(eventAt("due", time.Now().Add(-time.Hour)), eventAt("works", time.Time{}), fails)
 	e.Handle(mesh.Handle(mesh.RawRoute("reminders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.IdempotencyKey == "fails" {
 			return mesh.Permanent(errors.New("no such cart"))
