@@ -240,7 +240,9 @@ func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 		last := fixture.Take(t, got).Time
 
 		refused := env.NewMesh()
-		refused.Handle(sub, version(2*time.Hour))
+		misfit, _ := ticks(fixture.Tick.For("stock"))
+		misfit.Name = "orders" // whose durable has another consumer
+		refused.Handle(misfit, version(2*time.Hour))
 		if err := refused.Run(t.Context()); err == nil || !scan[bool](t, env, `select every = '20 s' from mesh.recurring`) {
 			t.Errorf("a start that ended with %v has changed the schedule", err)
 		}
