@@ -72,6 +72,9 @@ func newKnownState(t *testing.T) knownState {
 	for i := range 4 { // more than the overview has lanes for
 		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("shop", i), mesh.AnyType), exhaust))
 	}
+	for i := range subs {
+		subs[i].Unordered = subs[i].Name != ledger.Name // only ledger has blocked events
+	}
 	m, _ := env.Handle(subs...)
 	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })
 	must(m.PauseSubscription(t.Context(), "archive", time.Now().Add(time.Hour)))
