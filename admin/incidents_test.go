@@ -104,6 +104,30 @@ func TestStallNeedsAPersonIfEventsOfOneAggregateQueueUp(t *testing.T) {
 	})
 }
 
+func TestJobsThatShareAnAggregateAlertAfterFiveMinutes(t *testing.T) {
+	for jobs, want := range map[int]string{20: "behind attention", 5: "healthy ok"} {
+		t.Run(want, func(t *testing.T) {
+			incident(t, func(t *testing.T, o *onCall) {
+				o.Relay(outbox.RelayConfig{})
+				sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+					time.Sleep(25 * time.Second)
+					return nil
+				})
+				o.Handle(sub)
+				o.write("export", jobs)
+				time.Sleep(280 * time.Second)
+				o.expectNobodyCalled()
+				time.Sleep(50 * time.Second)
+				o.expectHealth("export", want)
+				problems := look[client.Overview](o, "/overview").Causes
+				if advises := strings.Contains(fmt.Sprint(problems), "subs set export --unordered"); advises != (jobs == 20) {
+					t.Errorf("the overview has %+v", problems)
+				}
+			})
+		})
+	}
+}
+
 //test:slow
 func TestLongJobsWithAQueueNeedAPersonOnlyOnceTheyTimeOut(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {

@@ -48,7 +48,7 @@ func (o *onCall) stalledEvents() (consumers []string) {
 }
 
 //test:slow
-func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t *testing.T) {
+func TestOrderedSubscriberThatPostponesNeedsNobodyUntilEventsAreHeld(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
 		var throttled atomic.Bool
@@ -86,8 +86,8 @@ func TestOrderedSubscriberThatPostponesIsNotStalledUntilOtherEventsStandStill(t 
 		}
 		throttled.Store(true)
 		o.writeFor("shipping", "blocked", "blocked", "blocked")
-		time.Sleep(100 * time.Second)
-		o.expectHealth("shipping", "stalled attention")
+		time.Sleep(6 * time.Minute) // the other aggregates' handlers still run, so only this one is blocked
+		o.expectHealth("shipping", "blocked attention")
 	})
 }
 

@@ -56,7 +56,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.relay, s.retries, s.held, s.backlog, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.restore, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.hangingSlots, s.exhaustion, s.relay, s.retries, s.held, s.longLine, s.backlog, s.doubt} {
 		check()
 	}
 	return s.found

@@ -11,14 +11,17 @@ import (
 )
 
 const (
-	heldAfter = 5 * time.Minute // how long events may wait behind a failed or postponed one before that needs a person
+	heldAfter = 5 * time.Minute // how long events may wait behind another before that needs a person
 	maxHeld   = 200             // aggregates that Read looks at
 )
 
 // heldRemedy says how to free the events of a subscription that wait behind one event.
 func heldRemedy(subscription, head string) string {
-	return fmt.Sprintf("fix the cause that `jetmesh events show %s` has, then replay or skip that event. "+
-		"Only if the events are independent jobs, run `jetmesh subs set %s --unordered`, and set Unordered in the code", head, subscription)
+	return fmt.Sprintf("fix the cause that `jetmesh events show %s` has, then replay or skip that event. %s", head, unorderedRemedy(subscription))
+}
+
+func unorderedRemedy(subscription string) string {
+	return fmt.Sprintf("Only if the events are independent jobs, run `jetmesh subs set %s --unordered`, and set Unordered in the code", subscription)
 }
 
 func readHeld(ctx context.Context, from Sources) ([]outbox.HeldAggregate, error) {
@@ -66,5 +69,28 @@ func (s *subject) held() {
 	}
 	s.add(Condition{
 		State: Blocked, Level: Attention, Since: s.Now.Add(-worst.Blocked).Truncate(time.Second), Head: &worst, Evidence: evidence, Remedy: heldRemedy(s.sub.Name, worst.Head),
+	})
+}
+
+// longLine names an aggregate whose events wait for each other, although nothing fails and handlers are free. NATS sees only
+// one message of it.
+func (s *subject) longLine() {
+	name := s.sub.Name
+	if s.sub.Durable == nil || s.waitsOnPurpose() || s.waiting >= s.handlers[name] || s.Now.Sub(s.servedSince[name]) < heldAfter {
+		return
+	}
+	var worst outbox.HeldAggregate
+	for _, h := range s.Held {
+		if h.HeadInProgress && h.Blocked == 0 && h.Oldest > worst.Oldest && slices.Contains(s.sub.Consumers, h.Consumer) {
+			worst = h
+		}
+	}
+	if worst.Oldest < heldAfter || slices.ContainsFunc(s.found, func(c Condition) bool { return c.State == Stalled || c.State == Hung }) {
+		return
+	}
+	s.add(Condition{
+		State: Behind, Level: Attention, Since: s.Now.Add(-worst.Oldest).Truncate(time.Second),
+		Evidence: fmt.Sprintf("is behind in one aggregate: %s waiting behind event %s, the oldest for %s", quantity.Of(worst.Events, "event"), worst.Head, minutes(worst.Oldest)),
+		Remedy:   "an aggregate's events run one at a time, so make the handler faster. " + unorderedRemedy(name),
 	})
 }

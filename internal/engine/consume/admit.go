@@ -388,11 +388,18 @@ func (d *delivery) putBack(ctx context.Context) {
 }
 
 // handBack naks a message whose handler has not started, so that the server can deliver it to another process.
+//
+// That process returns a head to its row, and the next message may well come here again. So a head that was returned
+// before goes back by way of its row, and the other process gets the next message.
 func (d *delivery) handBack() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
 	if d.isCarried {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
 		d.putBack(ctx)
+		return
+	}
+	if d.line.returned && d.meta.NumDelivered == 1 && d.parse() == nil && d.hasRow() {
+		d.returnToRow(ctx, d.event.LastAttempt+1)
 		return
 	}
 	if err := d.msg.Nak(); err != nil {

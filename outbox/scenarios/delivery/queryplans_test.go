@@ -101,7 +101,7 @@ func TestRelayReadsNoMoreOfALargeTableThanItNeeds(t *testing.T) {
 		exec(t, env, `insert into mesh.outbox (consumer, status, tracked_status, next_retry_at, published_at, id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 			select `+rows+`, gen_random_uuid(), 'order.created', 'order', '', '{}', 'application/json', '' from generate_series(1, $1)`, each)
 	}
-	exec(t, env, `update mesh.meta set relay_low = 40101`)
+	exec(t, env, `update mesh.meta set relay_low = 40101, ordered_consumers = '{back}'`) // becoming ordered reads the exhausted rows once
 
 	seen := &statements{batch: map[*pgx.Conn][]statement{}, all: map[string][]statement{}}
 	cfg := env.Pool.Config()
