@@ -67,7 +67,7 @@ from (
 	select c.consumer, aggregate_type, aggregate_id, min(seq) as seq, min(coalesce(place, seq)) as place, count(*) as events, min(created_at) as since
 	from chosen c, lateral (
 		select aggregate_type, aggregate_id, seq, place, created_at from {{schema}}.outbox o
-		where o.tracked_status = any(array['held']) and o.tracked_status is not null and o.consumer = any(array[c.consumer])
+		where o.tracked_status = any(array['held']) and o.tracked_status is not null and o.consumer between c.consumer and c.consumer
 		order by o.tracked_status, o.consumer, o.seq limit c.share) o
 	group by c.consumer, aggregate_type, aggregate_id order by row_number() over (partition by c.consumer order by min(seq)), min(seq) limit $2
 ) r, lateral (select ` + headOfR + ` as id offset 0) head order by r.seq`

@@ -61,7 +61,7 @@ func QueueReturned(batch *pgx.Batch, schema store.Schema, returned []*wire.Outco
 const Release = `
 update {{schema}}.outbox o set updated_at = now(), after_published = null, tracked_status = case when o.published_at is null then 'replay' else 'redeliver' end
 where o.seq = any(array(
-	select o.seq from {{schema}}.outbox o where o.tracked_status = any(array['held']) and o.tracked_status is not null and o.consumer = any(array[$1::text])
+	select o.seq from {{schema}}.outbox o where o.tracked_status = any(array['held']) and o.tracked_status is not null and o.consumer between $1::text and $1::text
 	order by o.tracked_status, o.consumer, o.seq limit $2 for update skip locked))`
 
 // LetPass makes the exhausted events of the consumers $1 hold nothing until they are replayed. Of the consumers $2, whose
@@ -70,7 +70,7 @@ const LetPass = `
 update {{schema}}.outbox o set passed_in = o.generation where o.seq = any(array(
 	select r.seq from unnest($1::text[]) c, lateral (
 		select r.seq from {{schema}}.outbox r
-		where r.tracked_status = any(array['failed']) and r.tracked_status is not null and r.consumer = any(array[c]) and r.next_retry_at is null
+		where r.tracked_status = any(array['failed']) and r.tracked_status is not null and r.consumer between c and c and r.next_retry_at is null
 			and (c <> all($2::text[]) or (select true from {{schema}}.outbox p
 				where p.aggregate_id = any(array[r.aggregate_id]) and p.seq > r.seq and p.status = 'dispatched' and p.attempt > 0 and ` + joinsLineOfR + `
 				order by p.aggregate_id, p.seq limit 1))

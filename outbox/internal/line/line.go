@@ -23,6 +23,9 @@ func Joins(e *mesh.Event) bool {
 
 const recurringHeader = "jetmesh-recurring"
 
+// To read a consumer's tracked rows in the order of their index, a statement says "consumer between c and c". An equality
+// would let the planner choose another index, and a second array would only be a filter.
+
 const (
 	// hashOfP is the expression of the indexes outbox_line and outbox_held, for row p. No other index can serve it, whatever
 	// the planner believes about a queue's table.

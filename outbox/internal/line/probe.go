@@ -66,7 +66,7 @@ func QueueProbes(batch *pgx.Batch, schema store.Schema, probes []*Probe, low int
 const SelectUntracked = `
 select array(select c from unnest($1::text[]) c where (
 	select true from unnest(array['failed', 'held', 'pending', 'dispatching', 'replay', 'retry', 'republish', 'redeliver']) t (status), lateral (
-		select from {{schema}}.outbox o where o.tracked_status = any(array[t.status]) and o.tracked_status is not null and o.consumer = any(array[c])
+		select from {{schema}}.outbox o where o.tracked_status = any(array[t.status]) and o.tracked_status is not null and o.consumer between c and c
 		order by o.tracked_status, o.consumer, o.seq limit 1) o
 	limit 1) is null)`
 
