@@ -57,10 +57,28 @@ begin
     return null;
 end $$;
 
-drop function if exists {{schema}}.is_overtaken(boolean, text, bigint), {{schema}}.awaits_copy(text, text, bigint), {{schema}}.place_in_log(text, text),
+drop function if exists {{schema}}.is_overtaken(boolean, text, bigint, text), {{schema}}.awaits_copy(text, text, bigint), {{schema}}.place_in_log(text, text),
     {{schema}}.release_debounced(text, text, text, text, bigint), {{schema}}.note_move(text, bigint);
 
 drop index if exists {{schema}}.outbox_after_published, {{schema}}.scheduled_debounced, {{schema}}.topic_scheduled_debounced;
 alter table {{schema}}.outbox drop column if exists after_published;
 alter table {{schema}}.topic_subscriber drop column if exists withheld_after, drop column if exists withheld_until,
     drop column if exists copied_after, drop column if exists copied_until;
+
+create or replace function {{schema}}.read_mark() returns json language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+    timeline text;
+begin
+    begin
+        timeline := left(pg_walfile_name(pg_current_wal_lsn()), 8);
+    exception when others then
+        timeline := extract(epoch from pg_postmaster_start_time());
+    end;
+    return (
+        select json_build_object('id', m.id, 'counter', m.counter, 'at', m.raised_at, 'home', m.home, 'here', {{schema}}.home(), 'timeline', timeline,
+            'raisedOn', m.server, 'server', extract(epoch from pg_postmaster_start_time())::text, 'lost', m.lost,
+            'sources', (select former_sources || source_id from {{schema}}.meta))
+        from (select) one left join (select * from {{schema}}.mark order by counter desc, id limit 1) m on true);
+end $$;
+drop function if exists {{schema}}.keep_losses(uuid, json);
+alter table {{schema}}.mark drop column if exists losses;

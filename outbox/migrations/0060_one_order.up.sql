@@ -1,6 +1,8 @@
 -- Gives written, published and debounced events one order, and lets the relay withhold a topic's history.
+-- A database keeps a copy of its unrepaired losses.
 
 alter table {{schema}}.outbox add column if not exists after_published bigint;
+alter table {{schema}}.mark add column if not exists losses json;
 alter table {{schema}}.topic_subscriber add column if not exists withheld_after bigint, add column if not exists withheld_until timestamptz,
     add column if not exists copied_after bigint, add column if not exists copied_until bigint;
 create index if not exists outbox_after_published on {{schema}}.outbox (aggregate_id, after_published) where after_published is not null;
@@ -9,14 +11,16 @@ create index if not exists topic_scheduled_debounced on {{schema}}.topic_schedul
 
 -- Whether a later row of the aggregate is another transaction's, or has moved. Only the first of a transaction's rows searches
 -- them all, so a large transaction takes linear time.
-create or replace function {{schema}}.is_overtaken(is_written boolean, aggregate text, number bigint) returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
+create or replace function {{schema}}.is_overtaken(is_written boolean, aggregate text, number bigint, copied_for text) returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
     moved_from constant bigint := coalesce(
         nullif(current_setting(case when is_written then 'jetmesh.moved_outbox' else 'jetmesh.moved_topic_event' end, true), '')::bigint, 9223372036854775807);
 begin
     if is_written then
         return (select true from {{schema}}.outbox where (aggregate_id, seq) >= ($2, moved_from) and aggregate_id <= $2 order by aggregate_id, seq limit 1) is true
-            or (select {{schema}}.is_own_row(xmin, created_at) from {{schema}}.outbox where aggregate_id = any(array[$2]) and seq < $3
+            or (select {{schema}}.is_own_row(xmin, created_at) and ($4 is null or after_published is null)
+                from {{schema}}.outbox where aggregate_id = any(array[$2]) and seq < $3
+                    and ($4 is null or consumer = $4 and not headers ?| array['flow-key', 'jetmesh-recurring'] or not {{schema}}.is_own_row(xmin, created_at))
                 order by aggregate_id desc, seq desc limit 1) is not true
             and (select true from {{schema}}.outbox where (aggregate_id, seq) > ($2, $3) and aggregate_id <= $2 and not {{schema}}.is_own_row(xmin, created_at)
                 order by aggregate_id, seq limit 1) is true;
@@ -164,12 +168,12 @@ begin
         moves := new.seq is distinct from pg_sequence_last_value(to_regclass('{{schema}}.' || tg_table_name || '_seq_seq'));
     elsif is_written and not moves then
         perform from {{schema}}.outbox where (aggregate_id, seq) > (new.aggregate_id, new.seq) and aggregate_id <= new.aggregate_id order by aggregate_id, seq limit 1;
-        moves := found and {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq);
+        moves := found and {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq, case when has_topics and behind is null then subscriber end);
     elsif not moves then
         select case when (select true from {{schema}}.outbox where (aggregate_id, after_published) > (new.aggregate_id, new.seq) and aggregate_id <= new.aggregate_id
                 and after_published is not null order by aggregate_id, after_published limit 1) then true
             when (select true from {{schema}}.topic_event where (aggregate_id, seq) > (new.aggregate_id, new.seq) and aggregate_id <= new.aggregate_id
-                order by aggregate_id, seq limit 1) then {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq) else false end
+                order by aggregate_id, seq limit 1) then {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq, null) else false end
         into moves;
     end if;
     if not moves and behind is null then
@@ -189,3 +193,29 @@ begin
     perform {{schema}}.note_move(tg_table_name::text, number);
     return null;
 end $$;
+
+create or replace function {{schema}}.read_mark() returns json language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+declare
+    timeline text;
+begin
+    begin
+        timeline := left(pg_walfile_name(pg_current_wal_lsn()), 8);
+    exception when others then
+        timeline := extract(epoch from pg_postmaster_start_time());
+    end;
+    return (
+        select json_build_object('id', m.id, 'counter', m.counter, 'at', m.raised_at, 'home', m.home, 'here', {{schema}}.home(), 'timeline', timeline,
+            'raisedOn', m.server, 'server', extract(epoch from pg_postmaster_start_time())::text, 'lost', m.lost, 'losses', m.losses,
+            'sources', (select former_sources || source_id from {{schema}}.meta))
+        from (select) one left join (select * from {{schema}}.mark order by counter desc, id limit 1) m on true);
+end $$;
+
+create or replace function {{schema}}.keep_losses(mark_id uuid, open_losses json) returns boolean language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+    if not has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user::text), '{{schema}}.inbox', 'insert') then
+        raise insufficient_privilege using message = 'permission denied for table inbox';
+    end if;
+    update {{schema}}.mark set losses = open_losses where id = mark_id;
+    return found;
+end $$;
+grant execute on function {{schema}}.keep_losses(uuid, json) to public;

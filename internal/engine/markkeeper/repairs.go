@@ -74,6 +74,13 @@ func (ks *Keepers) ReadRepairs(ctx context.Context) error {
 			}
 		}
 	}
+	for subscription := range ks.Repairs().stopped {
+		for _, k := range ks.all {
+			if !now.Stops(subscription) && k.serves(subscription) {
+				k.doubt() // NATS may have forgotten the loss
+			}
+		}
+	}
 	before := ks.repairs.Swap(now)
 	for _, h := range ks.handlers {
 		if before.Stops(h.Subscription) != now.Stops(h.Subscription) {
@@ -81,6 +88,14 @@ func (ks *Keepers) ReadRepairs(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// doubt makes the handlers wait for a sync.
+func (k *keeper) doubt() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.doubts++
+	k.wake.Send()
 }
 
 func (k *keeper) serves(subscription string) bool {

@@ -19,6 +19,7 @@
 //
 // Ordered subscribers and flows wait for the approval of a repair. A raise that catches up
 // with a higher copy notes that in the database. Only the processes that find this note wait, so a clone stops no others.
+// The database also keeps its open losses, and gives them back to a NATS that has lost them.
 //
 // # Repairing
 //

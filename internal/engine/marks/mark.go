@@ -41,8 +41,9 @@ type row struct {
 	Timeline   string
 	Sources    []string // of the database's own outbox
 
-	RaisedOn, Server string // the server's start time at the last raise, and now
-	Lost             int64  // the highest counter that the database was found to lack
+	RaisedOn, Server string  // the server's start time at the last raise, and now
+	Lost             int64   // the highest counter that the database was found to lack
+	Losses           []*Loss // see [comparison.forgotten]
 }
 
 // A mark is the copy in NATS.
@@ -277,8 +278,10 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		}
 	}
 	standing := c.standing()
-	_, err = k.Store.Change(ctx, func(all *Losses) {
+	forgotten := c.forgotten()
+	stored, err := k.Store.Change(ctx, func(all *Losses) {
 		all.Follow(c.predecessor(), c.database())
+		all.Add(forgotten)
 		all.Add(found)
 		all.prove(c.database(), missing)
 		all.noteWork(c.database(), work)
@@ -294,10 +297,13 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		return found, err
 	}
 	worked := slices.ContainsFunc(work, func(w Work) bool { return len(w.First) > 0 })
-	if worked || c.wentBack() || c.changedServer() || c.copy.Counter == 0 || now.Sub(k.raisedAt) >= restingInterval {
+	if worked || c.wentBack() || c.changedServer() || c.copy.Counter == 0 || len(forgotten) > 0 || now.Sub(k.raisedAt) >= restingInterval {
 		if err := k.raise(ctx, &c, work, now); err != nil {
 			return found, err
 		}
+	}
+	if err := k.keep(ctx, &c, stored.toKeep(c.database())); err != nil {
+		return found, err
 	}
 	k.standing = standing
 	return found, nil

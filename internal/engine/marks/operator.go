@@ -35,8 +35,9 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 		in.Readers = append(in.Readers, w)
 	}
 	now := k.Store.now().UTC()
+	in.Losses = c.forgotten()
 	if c.wentBack() {
-		in.Losses = c.losses(c.period(now), c.row.Counter)
+		in.Losses = append(in.Losses, c.losses(c.period(now), c.row.Counter)...)
 	}
 	in.Doubt, err = k.readDoubt(ctx, &c, now)
 	if err != nil || in.Doubt == nil {
@@ -87,6 +88,9 @@ func (k *Keeper) Accept(ctx context.Context) error {
 		if err := k.raise(ctx, &c, nil, now); err != nil {
 			return err
 		}
+	}
+	if err := k.keep(ctx, &c, nil); err != nil {
+		return err
 	}
 	_, err = k.Store.Change(ctx, func(all *Losses) {
 		all.List = slices.DeleteFunc(all.List, func(l *Loss) bool { return l.Database == c.database() || l.Database == c.predecessor() })

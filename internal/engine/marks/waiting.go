@@ -40,7 +40,7 @@ func (s Standing) differsFrom(c *comparison) bool {
 func (s Standing) Holds(ctx context.Context, store Store, connection Database) (bool, error) {
 	k := Keeper{Store: store, DB: connection, id: s.id}
 	c, err := k.compare(ctx)
-	if err != nil || s.differsFrom(&c) || c.changedServer() {
+	if err != nil || s.differsFrom(&c) || c.changedServer() || len(c.forgotten()) > 0 {
 		return false, err
 	}
 	if s != (Standing{}) {

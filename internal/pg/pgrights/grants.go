@@ -30,7 +30,7 @@ const (
 	// allFunctions run with their caller's rights, so they allow nothing beyond the grants on tables. Those of the mark, of bindings
 	// and of the inbox's notes and fences run with their owner's, and all but read_mark check their caller's. The functions of triggers need no grant.
 	allFunctions = "awaits_copy cancel_debounced checked_event debounce error_fingerprint error_pattern error_searchable error_variant flow_answer " +
-		"check_inbox check_lease flow_barrier flow_take_kept flow_wake home is_overtaken is_own_row keep_binding missing_safeguards note_move note_to_fence pass_fences place_in_log publish raise_mark read_mark read_model_run read_notes recur release_debounced require_safeguards schedule topic_copy_id write write_has_control write_header_problems " +
+		"check_inbox check_lease flow_barrier flow_take_kept flow_wake home is_overtaken is_own_row keep_binding keep_losses missing_safeguards note_move note_to_fence pass_fences place_in_log publish raise_mark read_mark read_model_run read_notes recur release_debounced require_safeguards schedule topic_copy_id write write_has_control write_header_problems " +
 		"write_header_size write_key_problem write_payload_problem write_quote write_text_problem writer_state"
 	// allTables lacks admin_backup, which holds the hashes of tokens and the encrypted secrets.
 	allTables = "barrier binding chart_mark chart_minute contract failure flow flow_dropped flow_kept inbox mark meta outbox outbox_attempt process_error read_model recurring " +

@@ -47,7 +47,7 @@ begin
     end;
     return (
         select json_build_object('id', m.id, 'counter', m.counter, 'at', m.raised_at, 'home', m.home, 'here', {{schema}}.home(), 'timeline', timeline,
-            'raisedOn', m.server, 'server', extract(epoch from pg_postmaster_start_time())::text, 'lost', m.lost,
+            'raisedOn', m.server, 'server', extract(epoch from pg_postmaster_start_time())::text, 'lost', m.lost, 'losses', m.losses,
             'sources', (select former_sources || source_id from {{schema}}.meta))
         from (select) one left join (select * from {{schema}}.mark order by counter desc, id limit 1) m on true);
 end $$;
@@ -73,6 +73,16 @@ begin
         lost = case when new_id <> id then null when known > seen then greatest(lost, known) else lost end
     where id = coalesce(old_id, new_id) and counter >= seen returning counter into raised;
     return raised;
+end $$;
+
+-- Only a user who may handle events may call it.
+create function {{schema}}.keep_losses(mark_id uuid, open_losses json) returns boolean language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+    if not has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user::text), '{{schema}}.inbox', 'insert') then
+        raise insufficient_privilege using message = 'permission denied for table inbox';
+    end if;
+    update {{schema}}.mark set losses = open_losses where id = mark_id;
+    return found;
 end $$;
 
 -- It looks up a list of notes, each an object with a type and a key. The result has null for a note that does not exist.

@@ -18,15 +18,18 @@ begin
 end $$;
 
 -- Whether a later row of the aggregate is another transaction's, or has moved. Only the first of a transaction's rows searches
--- them all, so a large transaction takes linear time.
-create function {{schema}}.is_overtaken(is_written boolean, aggregate text, number bigint) returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
+-- them all, so a large transaction takes linear time. But the relay may commit a copy between two triggers. So for copied_for, a
+-- subscriber that has all its copies now, only the search for an earlier row of that subscriber counts, unless that row is held.
+create function {{schema}}.is_overtaken(is_written boolean, aggregate text, number bigint, copied_for text) returns boolean language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
     moved_from constant bigint := coalesce(
         nullif(current_setting(case when is_written then 'jetmesh.moved_outbox' else 'jetmesh.moved_topic_event' end, true), '')::bigint, 9223372036854775807);
 begin
     if is_written then
         return (select true from {{schema}}.outbox where (aggregate_id, seq) >= ($2, moved_from) and aggregate_id <= $2 order by aggregate_id, seq limit 1) is true
-            or (select {{schema}}.is_own_row(xmin, created_at) from {{schema}}.outbox where aggregate_id = any(array[$2]) and seq < $3
+            or (select {{schema}}.is_own_row(xmin, created_at) and ($4 is null or after_published is null)
+                from {{schema}}.outbox where aggregate_id = any(array[$2]) and seq < $3
+                    and ($4 is null or consumer = $4 and not headers ?| array['flow-key', 'jetmesh-recurring'] or not {{schema}}.is_own_row(xmin, created_at))
                 order by aggregate_id desc, seq desc limit 1) is not true
             and (select true from {{schema}}.outbox where (aggregate_id, seq) > ($2, $3) and aggregate_id <= $2 and not {{schema}}.is_own_row(xmin, created_at)
                 order by aggregate_id, seq limit 1) is true;
@@ -174,12 +177,12 @@ begin
         moves := new.seq is distinct from pg_sequence_last_value(to_regclass('{{schema}}.' || tg_table_name || '_seq_seq'));
     elsif is_written and not moves then
         perform from {{schema}}.outbox where (aggregate_id, seq) > (new.aggregate_id, new.seq) and aggregate_id <= new.aggregate_id order by aggregate_id, seq limit 1;
-        moves := found and {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq);
+        moves := found and {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq, case when has_topics and behind is null then subscriber end);
     elsif not moves then
         select case when (select true from {{schema}}.outbox where (aggregate_id, after_published) > (new.aggregate_id, new.seq) and aggregate_id <= new.aggregate_id
                 and after_published is not null order by aggregate_id, after_published limit 1) then true
             when (select true from {{schema}}.topic_event where (aggregate_id, seq) > (new.aggregate_id, new.seq) and aggregate_id <= new.aggregate_id
-                order by aggregate_id, seq limit 1) then {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq) else false end
+                order by aggregate_id, seq limit 1) then {{schema}}.is_overtaken(is_written, new.aggregate_id, new.seq, null) else false end
         into moves;
     end if;
     if not moves and behind is null then

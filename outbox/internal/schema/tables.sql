@@ -163,7 +163,8 @@ create table {{schema}}.mark (
     raised_at timestamptz,      -- by the mesh's clock; the database has the effects from before this time
     home      text not null,    -- home() at that time
     server    text,             -- when the server of that time had started
-    lost      bigint            -- the highest counter that this database was found to lack
+    lost      bigint,           -- the highest counter that this database was found to lack
+    losses    json              -- those that are not repaired yet; NATS has the original, and gets it back from here
 ) with (fillfactor = 20);
 
 -- Which databases may take a subscription's events. NATS has the original of each document, and gets it back from here.

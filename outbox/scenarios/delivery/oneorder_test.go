@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -136,6 +137,44 @@ func TestWrittenPublishedAndDebouncedEventsHaveOneOrder(t *testing.T) {
 	}
 	l.Relay(outbox.RelayConfig{})
 	l.expect(want)
+}
+
+// The relay takes none of the writer's locks, so it can commit a copy between the triggers of two written events.
+func TestCopyThatCommitsDuringAWritersCommitKeepsItsPlace(t *testing.T) {
+	t.Parallel()
+	for name, first := range map[string]string{"to the same subscriber": "prices", "to another": "other"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := startPriceList(t)
+			var mended atomic.Bool
+			l.mu.Lock()
+			l.fails = func(_, price int) bool { return price == 1 && !mended.Load() } // or the copy would be handled before the commit
+			l.mu.Unlock()
+			fixture.Exec(t, l.Env, `create function pause() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(7); return null; end';
+				create constraint trigger pause after insert on mesh.outbox deferrable initially deferred for each row when (new.payload = '3') execute function pause()`)
+			paused := fixture.Begin(t, l.Pool)
+			_, err := paused.Exec(t.Context(), `select pg_advisory_xact_lock(7)`)
+			fixture.RequireNoError(t, err)
+			l.commit(pgx.ReadCommitted, "tea", "w p")
+			committed := make(chan error, 1)
+			go func() {
+				_, err := l.Pool.Exec(t.Context(), `select mesh.write($1, 'product.priced', 'product', 'tea', '3'), mesh.write('prices', 'product.priced', 'product', 'tea', '4')`, first)
+				committed <- err
+			}()
+			fixture.AwaitBlocked(t, l.Env, "mesh.write")
+			l.Relay(outbox.RelayConfig{})
+			meshtest.Await(t, "the copy", func() bool {
+				return fixture.Scan[bool](t, l.Env, `select exists (select from mesh.outbox where log_position > 0)`)
+			})
+			fixture.Rollback(t, paused)
+			fixture.RequireNoError(t, <-committed)
+			meshtest.Await(t, "the written events to be held", func() bool {
+				return fixture.Scan[bool](t, l.Env, `select bool_and(tracked_status is not null) from mesh.outbox where consumer = 'prices'`)
+			})
+			mended.Store(true)
+			l.expect(map[string][]int{"tea": map[string][]int{"prices": {1, 2, 3, 4}, "other": {1, 2, 4}}[first]})
+		})
+	}
 }
 
 func TestEventsFromBeforeASubscribersFirstRunHaveOneOrder(t *testing.T) {

@@ -148,6 +148,43 @@ func TestWaitOutlastsARestartAndEndsWithAccept(t *testing.T) {
 	})
 }
 
+func TestProvenLossOutlastsTheLossOfNATSsData(t *testing.T) {
+	for _, process := range []string{"runs on", "starts later", "starts after recover"} {
+		t.Run(process, func(t *testing.T) {
+			withTwoServices(t, func(s *twoServices) {
+				s.shop.Relay(outbox.RelayConfig{})
+				s.lose(s.subscription())
+				stop := s.start(s.subscription())
+				s.write(s.shop, 1)
+				time.Sleep(5 * time.Second)
+				if process != "runs on" {
+					stop()
+				}
+				m := s.billing.NewMesh()
+				requireNoError(s.t, m.JetStream().DeleteKeyValue(s.t.Context(), m.Names.FloorsBucket()))
+				requireNoError(s.t, m.ApplyTopology(s.t.Context(), meshtest.Topology))
+				if process == "starts later" {
+					s.start(s.subscription())
+				}
+				time.Sleep(time.Minute)
+				s.expectAmounts(1, 2)
+				if process != "starts after recover" {
+					s.expectHealth("waits for a repair")
+				}
+				s.recover(repair.Options{})
+				if process == "starts after recover" {
+					s.start(s.subscription())
+				}
+				if got := s.awaitEnd(); got.State != repair.Repaired {
+					s.t.Errorf("got %+v, want a complete repair", got)
+				}
+				s.expectEntries(true)
+				meshtest.Await(s.t, "the database to forget the loss", func() bool { return scan[bool](s.t, s.billing, `select losses is null from mesh.mark`) })
+			})
+		})
+	}
+}
+
 func TestHandlersGoOnIfTheMarkCannotBeCompared(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
