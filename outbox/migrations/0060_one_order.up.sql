@@ -20,7 +20,8 @@ begin
         return (select true from {{schema}}.outbox where (aggregate_id, seq) >= ($2, moved_from) and aggregate_id <= $2 order by aggregate_id, seq limit 1) is true
             or (select {{schema}}.is_own_row(xmin, created_at) and ($4 is null or after_published is null)
                 from {{schema}}.outbox where aggregate_id = any(array[$2]) and seq < $3
-                    and ($4 is null or consumer = $4 and not headers ?| array['flow-key', 'jetmesh-recurring'] or not {{schema}}.is_own_row(xmin, created_at))
+                    and ($4 is null or consumer = $4 and not headers ?| array['flow-key', 'jetmesh-recurring'] and event_type <> 'flow.timer'
+                        or not {{schema}}.is_own_row(xmin, created_at))
                 order by aggregate_id desc, seq desc limit 1) is not true
             and (select true from {{schema}}.outbox where (aggregate_id, seq) > ($2, $3) and aggregate_id <= $2 and not {{schema}}.is_own_row(xmin, created_at)
                 order by aggregate_id, seq limit 1) is true;

@@ -85,7 +85,8 @@ func (s *subject) longLine() {
 			worst = h
 		}
 	}
-	if worst.Oldest < heldAfter || slices.ContainsFunc(s.found, func(c Condition) bool { return c.State == Stalled || c.State == Hung }) {
+	explains := func(c Condition) bool { return slices.Contains([]string{Stalled, Hung, Restored, Rebuilding}, c.State) }
+	if worst.Oldest < heldAfter || slices.ContainsFunc(s.found, explains) {
 		return
 	}
 	s.add(Condition{

@@ -398,7 +398,7 @@ func (d *delivery) handBack() {
 		d.putBack(ctx)
 		return
 	}
-	if d.line.returned && d.meta.NumDelivered == 1 && d.parse() == nil && d.hasRow() {
+	if d.line.returned && d.meta.NumDelivered == 1 && d.r.pool.outcomes.hasRoom() && d.parse() == nil && d.hasRow() {
 		d.returnToRow(ctx, d.event.LastAttempt+1)
 		return
 	}

@@ -174,6 +174,9 @@ func (w *outcomeWriter) tryAdd(s settlement) bool {
 	}
 }
 
+// hasRoom reports whether add is unlikely to wait.
+func (w *outcomeWriter) hasRoom() bool { return len(w.queue) < cap(w.queue)/2 }
+
 // close lets run return once the queue is empty. Nothing may be added afterwards.
 func (w *outcomeWriter) close() { close(w.queue) }
 

@@ -213,7 +213,7 @@ func (k *keeper) run(ctx context.Context, started <-chan struct{}) {
 		if k.answerDoubts(ctx) {
 			comparedAt = time.Now()
 			failures = 0
-		} else if failures > 0 || k.hasWork() || time.Since(comparedAt) >= compareInterval {
+		} else if failures > 0 || k.hasWork() || k.mark.KeepsLosses() || time.Since(comparedAt) >= compareInterval {
 			comparedAt = time.Now()
 			failures++
 			if k.sync(ctx, markTimeout) {
@@ -252,7 +252,7 @@ func (k *keeper) leave(ctx context.Context) {
 	if !k.keepers.bus.Conn.IsConnected() {
 		return
 	}
-	if k.hasWork() {
+	if k.hasWork() || k.mark.KeepsLosses() {
 		k.sync(ctx, lastMarkTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastMarkTimeout)
@@ -275,18 +275,21 @@ func (k *keeper) sync(ctx context.Context, timeout time.Duration) (ok bool) {
 	k.logLosses(found)
 	if err == nil {
 		clear(k.keyless)
+		err = k.listUnnoted(ctx)
+	} else {
+		k.mu.Lock()
+		work.add(k.unmarked)
+		k.unmarked = work
+		k.mu.Unlock()
+	}
+	if err == nil {
 		k.refusals = 0
-		if err := k.listUnnoted(ctx); err != nil {
-			k.logFailure(err)
-			return false
-		}
 		return k.publishStanding(ctx)
 	}
 	k.logFailure(err)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	work.add(k.unmarked)
-	k.unmarked = work
+	if k.mark.Standing().HasLostMoreThan(k.standing) { // only this goroutine writes k.standing
+		k.publishStanding(ctx)
+	}
 	return false
 }
 

@@ -106,7 +106,7 @@ func (k *keeper) readSent(ctx context.Context, reader readerKey, change *marks.C
 	reach := change.Reaches[reader.consumer]
 	take := func(m *streamread.Message) bool {
 		isRecent := reach.Latest > 0 && m.Seq >= reach.Latest || m.Time.After(change.Since.Add(-lookBackTime))
-		if isRecent && m.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
+		if isRecent && !m.Time.Before(reach.Since) && m.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
 			for _, e := range wire.EventsOf(m.Header, m.Data) {
 				if k.handles(reader.subscription, &e) {
 					sent = append(sent, describeSent(&e, m.Seq))

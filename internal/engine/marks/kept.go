@@ -47,11 +47,16 @@ func (k *Keeper) keep(ctx context.Context, c *comparison, losses []*Loss) error 
 	before, _ := json.Marshal(c.row.Losses) // both have been JSON before
 	now, _ := json.Marshal(losses)
 	if bytes.Equal(before, now) {
+		k.keeps = len(losses) > 0
 		return nil
 	}
 	const keep = `select {{schema}}.keep_losses($1::text::uuid, nullif($2::text, 'null')::json)`
 	if err := k.DB.QueryRow(ctx, keep, []any{k.id, string(now)}, new(bool)); err != nil {
 		return fmt.Errorf("keep the losses in the database: %w", err)
 	}
+	k.keeps = len(losses) > 0
 	return nil
 }
+
+// KeepsLosses reports whether the database has a copy of losses, which a sync must remove once they have ended.
+func (k *Keeper) KeepsLosses() bool { return k.keeps }

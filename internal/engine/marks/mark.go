@@ -100,8 +100,9 @@ type reader struct {
 
 // A Reach is the part of the events stream in which a reader has worked with its current handlers.
 type Reach struct {
-	First  uint64 `json:"first"`  // its earlier messages may have had plain handlers
-	Latest uint64 `json:"latest"` // the first message of its latest marked work
+	Since  time.Time `json:"since,omitzero"` // set until its first work
+	First  uint64    `json:"first"`          // its earlier messages may have had plain handlers
+	Latest uint64    `json:"latest"`         // the first message of its latest marked work
 }
 
 // Work is what a reader has done since the last raise.
@@ -125,6 +126,7 @@ type Keeper struct {
 	raisedAt time.Time
 	standing Standing
 	doubted  *Change // see [Keeper.Doubted]
+	keeps    bool
 }
 
 // A comparison is a database's mark beside its copy.
@@ -302,11 +304,8 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 			return found, err
 		}
 	}
-	if err := k.keep(ctx, &c, stored.toKeep(c.database())); err != nil {
-		return found, err
-	}
 	k.standing = standing
-	return found, nil
+	return found, k.keep(ctx, &c, stored.toKeep(c.database()))
 }
 
 func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time.Time) error {
@@ -349,7 +348,7 @@ func (m *mark) add(work []Work, counter int64, now time.Time) {
 	for _, w := range work {
 		r := m.Readers[w.Key()]
 		if r == nil {
-			r = &reader{Reader: w.Reader}
+			r = &reader{Reader: w.Reader, Reach: Reach{Since: now}}
 			m.Readers[w.Key()] = r
 		}
 		if r.Subscription != w.Subscription {
@@ -357,7 +356,7 @@ func (m *mark) add(work []Work, counter int64, now time.Time) {
 			delete(r.Renamed, w.Subscription)
 		}
 		if r.Subscription != w.Subscription || !maps.Equal(r.Types, w.Types) {
-			r.Reach = Reach{}
+			r.Reach = Reach{Since: now}
 		}
 		r.Reader = w.Reader
 		r.SeenAt = now

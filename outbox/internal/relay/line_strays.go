@@ -258,6 +258,7 @@ func (c *lineChecker) checkStrays(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var ended []*stray
 	owners := map[string]mesh.Durable{}
 	for _, s := range list {
 		name := c.routes.subscription(s.key.Consumer)
@@ -275,11 +276,20 @@ func (c *lineChecker) checkStrays(ctx context.Context) error {
 			}
 		}
 		if !mayRun {
-			c.strays.mu.Lock()
-			c.strays.removeLocked(s)
-			c.strays.mu.Unlock()
-			c.tell(func(n *lineNews) { n.woken = append(n.woken, s.key) })
+			ended = append(ended, s)
 		}
+	}
+	if len(ended) == 0 {
+		return nil
+	}
+	if err := c.awaitStoredOutcomes(ctx); err != nil { // one may leave a copy in its message's place
+		return err
+	}
+	for _, s := range ended {
+		c.strays.mu.Lock()
+		c.strays.removeLocked(s)
+		c.strays.mu.Unlock()
+		c.tell(func(n *lineNews) { n.woken = append(n.woken, s.key) })
 	}
 	return nil
 }

@@ -123,9 +123,11 @@ func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 	withoutRows, err := s.failuresWithoutRows(ctx, got)
 	unsent := make([]error, len(got))
 	if err == nil {
+		copying, cancel := context.WithTimeout(ctx, s.tuning.SettleTimeout/4)
 		for i := range got { // first, since the outcomes free their lines
-			unsent[i] = s.retryWithoutRows(ctx, withoutRows[i])
+			unsent[i] = s.retryWithoutRows(copying, withoutRows[i])
 		}
+		cancel()
 		err = s.applyOutcomes(ctx, got, settleRows)
 	}
 	locked := isLockTimeout(err)
