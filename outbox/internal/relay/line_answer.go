@@ -65,7 +65,6 @@ func (l *lines) tell(change func(*lineNews)) {
 // again after the later ones.
 func (l *lines) answered(got []outcomeMsg, applied, skipsLocked bool, woken []line.Key) {
 	now := time.Now()
-	woken = append(woken, l.strays.answered(got)...)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.news.woken = append(l.news.woken, woken...)

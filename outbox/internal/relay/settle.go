@@ -314,6 +314,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	s.publisher.settledRows(&rows)
 	s.fair.settled(rows.ids)
 	s.publisher.returnedRows(returned)
+	woken = append(woken, s.strays.answered(got)...)
 	s.lines.answered(got, int(settledRows) >= len(last) && len(unverifiable) == 0, update != settleRows, woken)
 	return nil
 }
