@@ -150,6 +150,9 @@ where seq = any(array(
 // reopenUnowned sets unowned rows back to dispatching if their owner has handled them, so that they are rechecked like
 // other rows. The database may have lost their handover.
 func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations []int) error {
+	if len(ids) == 0 {
+		return nil
+	}
 	r.routes.unowned.rows.Lock() // a row that a handover has locked would be skipped, and still look settled
 	defer r.routes.unowned.rows.Unlock()
 	for from := 0; from < len(ids); from += maxSettleBatch {
