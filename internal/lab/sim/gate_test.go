@@ -21,6 +21,8 @@ type oldFault struct {
 }
 
 var oldFaults = []oldFault{
+	{"followers use up their heads' allowance", "followers-use-up-their-heads-allowance", [][3]string{
+		{"outbox/internal/relay/line_send.go", "queued && i > 0 &&", "!FAULT && @"}}},
 	{"a call that outlasts its stream is overtaken", "call-outlasts-its-stream", [][3]string{
 		{"outbox/internal/relay/line_strays.go", "if lostAt.IsZero() ||", "if FAULT || lostAt.IsZero() ||"}}},
 	{"a failure from a lost stream lets followers pass", "failure-outlives-its-stream", [][3]string{

@@ -35,6 +35,10 @@ func (l *lines) offer(ctx context.Context, items []*item) error {
 			continue
 		}
 		ln = l.lineOf(it.line()) // its message may have ended
+		// A follower that is read again must not use up the allowance that its head waits for.
+		if i, queued := slices.BinarySearch(ln.queue, it.seq); queued && i > 0 && cmp.Or(it.tracked, store.StatusPending) == store.StatusPending {
+			l.routes.refund(it.event.Consumer, len(it.event.Payload))
+		}
 		it.admitted = true
 		loaded[it.seq] = it
 		l.enqueue(ln, it.seq)

@@ -118,6 +118,16 @@ func (t *routes) spend(consumer string, bytes int) {
 	}
 }
 
+// refund takes back what admit has deducted.
+func (t *routes) refund(consumer string, bytes int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o := t.owners[consumer]; o != nil && o.credit < o.initialCredit {
+		o.credit++
+		o.byteCredit += int64(bytes)
+	}
+}
+
 func (t *routes) spendLocked(o *owner, bytes int) {
 	o.credit--
 	o.byteCredit -= int64(bytes)
