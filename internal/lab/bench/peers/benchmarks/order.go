@@ -24,6 +24,6 @@ func (r *report) order() string {
 	pair("Three processes with slow handlers: events a second", "three_processes_per_s", "one_process_per_s", "with one process")
 	pair("Other aggregates beside held events: events a second", "others_after_per_s", "others_before_per_s", "before")
 	return fmt.Sprintf("%s, with backlogs of up to %s events. Held events had one run.\n\n%s\n\n"+
-		"%s events were held behind 1,000 exhausted ones, and took %s MB of memory. A replay freed its aggregate after %s s.",
+		"%s events were held behind 1,000 exhausted ones, and changed the live heap by %s MB. A replay freed its aggregate after %s s.",
 		mediansOf(len(of("hot_per_s"))), whole(median(of("backlog_events"))), t, whole(median(of("held_events"))), tenths(median(of("held_mb"))), hundredths(median(of("replay_s"))))
 }
