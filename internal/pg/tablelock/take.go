@@ -26,6 +26,7 @@ const (
 // A session looks for a deadlock once, deadlock_timeout after it began to wait. So the second round ends before any
 // session that it blocks does that. It does not wait at all if a session that already waits is about to look, because
 // a cycle may lead through any number of sessions. Postgres 13 does not tell since when they wait, so all count there.
+// That needs nowait: on a busy machine, even the shortest lock_timeout can leave the session in the queue for long.
 const take = `do $locks$
 declare
     deadlock constant interval := current_setting('deadlock_timeout');
@@ -57,7 +58,8 @@ begin
             wait := deadline - clock_timestamp();
             begin
                 perform set_config('lock_timeout', greatest(1, 1000 * extract(epoch from wait))::int::text, true);
-                execute format('lock table %s in %s mode', t.id, case when weak then 'share update exclusive' else t.mode end);
+                execute format('lock table %s in %s mode %s', t.id, case when weak then 'share update exclusive' else t.mode end,
+                    case when wait <= '0' then 'nowait' end);
                 if weak and t.mode <> 'share update exclusive' and exists (
                     select from pg_locks h join pg_stat_activity a using (pid)
                     where h.relation = t.id and h.granted and a.datname = current_database() and a.pid <> pg_backend_pid()
