@@ -79,7 +79,6 @@ func (p pair) failOver() {
 
 func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T) {
 	t.Parallel()
-	meshtest.Jobs(t)
 	p := newPair(t)
 	p.exec(p.Pool, `create table effect (n int)`)
 	// The standby has pending copies of run 0 for one subscriber, and unnumbered events for the other.
@@ -102,6 +101,7 @@ func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T)
 		_, err := tx.Exec(ctx, `insert into effect values ($1)`, d.Data)
 		return err
 	})
+	once.Unordered = true // otherwise it would wait for `jetmesh recover`
 	p.Handle(once)
 	stop = p.relay()
 	p.awaitRun("rebuilt", 1)
