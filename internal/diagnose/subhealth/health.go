@@ -50,7 +50,7 @@ const (
 	Stopped        = "stopped"         // an outbox cannot copy its published events
 	Altered        = "altered"         // another program has changed its durable's filter
 	Divided        = "divided"         // its processes use different databases: some wait, or all share its events
-	Restored       = "restored"        // its database has lost the effects of other outboxes' events
+	Restored       = "restored"        // its database has lost the effects of events
 	Paused         = "paused"          // by an operator, or by its endpoint's Retry-After
 	NoProcess      = "no-process"      // no process runs it
 	ProcessFailing = "process-failing" // a process runs it, and reports an error that does not end

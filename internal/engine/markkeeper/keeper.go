@@ -346,6 +346,6 @@ func (k *keeper) logLosses(found []*marks.Loss) {
 	found = slices.DeleteFunc(found, func(l *marks.Loss) bool { return !l.Missing() })
 	if len(found) > 0 {
 		k.keepers.bus.Log.Warn().Time("since", found[0].Since).Time("until", found[0].Until).
-			Msg("the handlers' database has lost the effects of other outboxes' events: run `jetmesh recover`")
+			Msg("the handlers' database has lost the effects of events: run `jetmesh recover`")
 	}
 }

@@ -88,7 +88,7 @@
     - "the database is now a copy: the saga relay waits for an adoption"
   note: "The database's URL now leads to a copy of the original database. See [A blue/green upgrade](docs/operating/servers.md#a-bluegreen-upgrade)."
 - lines:
-    - "the handlers' database has lost the effects of other outboxes' events: run `jetmesh recover`"
+    - "the handlers' database has lost the effects of events: run `jetmesh recover`"
     - "the subscription waits, because its database went back in time: run `jetmesh recover`"
   note: "See [A database was restored](docs/operating/runbook.md#a-database-was-restored)."
 - lines:
