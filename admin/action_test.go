@@ -19,6 +19,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -254,7 +255,7 @@ func TestNoActionWithoutAudit(t *testing.T) {
 	if r := s.ask("GET", path, ""); !strings.Contains(string(r.body), `"status":"pending"`) {
 		t.Errorf("got %v; want a body with \"status\":\"pending\"", r)
 	}
-	if err := s.admin.Service.Mesh.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(s.admin.Service.Mesh).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.ask("POST", path+"/skip", ``, "Idempotency-Key: k"); r.status != 200 {

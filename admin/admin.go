@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
@@ -20,7 +19,6 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/admin/internal/meshmap"
-	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
@@ -32,10 +30,9 @@ import (
 	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
@@ -50,17 +47,12 @@ type Admin struct {
 	oidc      *oidclogin.Login // nil without a provider
 	peers     *peers.Peers
 	snapshots *snapshot.Cache
-	keeper    sibling.CommandKeeper
+	keeper    *command.Keeper
 	loops     []func(context.Context) error // the background loops that Run starts
 
 	deps    *handler.Deps // the dependencies that all handlers share
 	started sync.Once
 }
-
-// commandKeepers is implemented in saga/command/keeper.go.
-var commandKeepers = sibling.Command.(interface {
-	NewKeeper(*command.View, *pgxpool.Pool, outbox.Schema) sibling.CommandKeeper
-})
 
 // New creates an Admin. It starts no goroutines. The caller remains responsible for closing the pool and the
 // connection.
@@ -75,7 +67,7 @@ func New(cfg Config) (*Admin, error) {
 	var notifier *notify.Notifier
 	if cfg.Mesh != nil {
 		cfg.Notify.DB, cfg.Notify.Schema = cfg.DB, cfg.Schema
-		cfg.Notify.Failures = mesh.NewView(cfg.Mesh)
+		cfg.Notify.Failures = engine.NewView(cfg.Mesh)
 		cfg.Notify.Commands = command.NewView(cfg.Mesh, cfg.Logger)
 		notifier, err = notify.New(cfg.Notify)
 		errs = append(errs, err)
@@ -86,20 +78,20 @@ func New(cfg Config) (*Admin, error) {
 		return nil, err
 	}
 	a := &Admin{Service: newService(cfg, notifier, copies), cfg: cfg, log: cfg.Logger}
-	a.keeper = commandKeepers.NewKeeper(a.Service.CommandView, cfg.DB, cfg.Schema)
+	a.keeper = a.Service.CommandView.Keeper(cfg.DB, cfg.Schema)
 	a.peers = peers.New(peers.Config{
 		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
 		Timeout: cfg.OutboxTimeout,
 		EndAlerts: func(ctx context.Context, source string) error {
-			return notifyaccess.Private.ForgetOutbox(ctx, notifier, source)
+			return notifier.ForgetOutbox(ctx, source)
 		},
 	})
 	groups := access.NewGroups(cfg.Groups)
 	if a.oidc, err = cfg.oidcLogin(groups, a.peers.Secret); err != nil {
 		return nil, err
 	}
-	notifyaccess.Private.NameOutboxes(notifier, a.peers.Names)
-	notifyaccess.Private.HideFields(notifier, func(ctx context.Context) func(source, text string) string {
+	notifier.NameOutboxes(a.peers.Names)
+	notifier.HideFields(func(ctx context.Context) func(source, text string) string {
 		lists := a.peers.HiddenFields(ctx)
 		return func(source, text string) string { return lists.Of(source).Text(text) }
 	})
@@ -121,7 +113,7 @@ func New(cfg Config) (*Admin, error) {
 	a.loops = append(a.loops, a.deps.Jobs.TrackFailures(a.deps.Failures, a.deps.CommandView), a.keeper.Run, a.deps.Audit.Copy.Run)
 	if cfg.Gatherer == nil {
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(a.Collector(), mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // the empty mesh collector exports the program's version
+		registry.MustRegister(a.Collector(), engine.CollectorOf(func() []*mesh.Mesh { return nil })) // the empty mesh collector exports the program's version
 		health.Gatherer = registry
 	}
 	return a, nil
@@ -146,7 +138,7 @@ func (a *Admin) newHandlers() server.Handlers {
 	}
 	h.Types = &typedocs.Handlers{Deps: a.deps, Map: h.Map}
 	snapshots.OnRefresh(h.Flows.Observe)
-	notifyaccess.Private.AlertOn(a.Service.Notifier, h.Overview.Verdict)
+	a.Service.Notifier.AlertOn(h.Overview.Verdict)
 	a.loops = append(h.Overview.Loops(), snapshots.Run)
 	return h
 }

@@ -26,6 +26,7 @@ import (
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/flowshop"
@@ -219,7 +220,7 @@ func TestPlannedWorkAndBriefProblemsDoNotAlert(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		p.expectConditions("scheduled_key_taken", "check_streams_configuration")
 		p.check(nil, outbox.DefaultSchema.Cancel(t.Context(), p.Pool, blocked))
-		p.check(nil, m.ApplyTopology(t.Context(), meshtest.Topology))
+		p.check(nil, engine.Of(m).Topology.ApplyTopology(t.Context(), meshtest.Topology))
 		time.Sleep(4 * time.Minute)
 		p.expectConditions()
 		p.expectAlerts()
@@ -237,7 +238,7 @@ func TestConditionsOfOtherSourcesAlertThere(t *testing.T) {
 			e, err := endpoints.NewRegistry(m).Create(t.Context(), endpoints.Endpoint{Name: name, Consumers: []string{"quiet"}, Settings: settings}, "ann")
 			p.check(nil, err)
 			data, _ := json.Marshal(state)
-			p.check(mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Put(t.Context(), "endpoint."+endpoints.SubscriptionOf(e.ID)+".default", data, 0, 0))
+			p.check(engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Put(t.Context(), "endpoint."+endpoints.SubscriptionOf(e.ID)+".default", data, 0, 0))
 		}
 		faults := map[string]struct {
 			alert string

@@ -10,31 +10,28 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/audit"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A
 // second entry records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
-type Audit struct{ log *audit.Log }
+type Audit struct {
+	mesh *mesh.Mesh
+	log  *audit.Log
+}
 
 // NewAudit returns the audit log of a mesh.
-func NewAudit(m *mesh.Mesh) *Audit { return &Audit{audit.NewLog(m)} }
+func NewAudit(m *mesh.Mesh) *Audit { return &Audit{m, audit.NewLog(m)} }
 
-// private serves the jetmesh command, which records the changes that it makes without an admin server.
-type private struct{}
-
-func init() { sibling.Admin = private{} }
-
-// CopyAudit brings the audit log's copy in a database up to date.
-func (private) CopyAudit(ctx context.Context, m *mesh.Mesh, db *pgxpool.Pool, schema outbox.Schema) error {
-	return audit.NewCopy(m, db, schema, *m.Logger()).Sync(ctx)
+// CopyTo brings the audit log's copy in a database up to date.
+func (a *Audit) CopyTo(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema) error {
+	return audit.NewCopy(a.mesh, db, schema, *a.mesh.Logger()).Sync(ctx)
 }
 
 // Record writes an audit entry, runs the action, and writes a second entry with its outcome. If the first entry cannot
 // be stored, the action does not run.
-func (private) Record(ctx context.Context, a *Audit, e client.AuditEntry, action func() (refused bool, err error)) error {
+func (a *Audit) Record(ctx context.Context, e client.AuditEntry, action func() (refused bool, err error)) error {
 	e.At = time.Now().UTC()
 	e.RequestId = uuid.NewString()
 	e.Outcome = audit.OutcomeBegun

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -38,7 +38,7 @@ func TestProcessThatHasStoppedIsNoUnknownReader(t *testing.T) {
 		m, stop := w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"))
 		w.deliver(`{"cents":1}`)
 		meshtest.Await(t, "the process to be listed", func() bool {
-			list, err := meshaccess.Engine(m).Registry.Processes(t.Context())
+			list, err := engine.Of(m).Registry.Processes(t.Context())
 			return err == nil && len(list) == 1
 		})
 		w.awaitCheck(writing(writerOf[inBoth]("order.placed")), "safe")
@@ -104,8 +104,8 @@ func TestExhaustedCopiesOfATapAreTried(t *testing.T) {
 		func(context.Context, mesh.Delivery[inCents]) error { return mesh.Permanent(errors.New("no")) })))
 	w.deliver(`{"cents":1}`)
 	meshtest.Await(t, "only the dead letter to wait", func() bool {
-		dead, _ := w.mesh.DeadLetterDepths(t.Context())
-		sub, err := w.mesh.Subscription(t.Context(), "audit")
+		dead, _ := engine.Of(w.mesh).DeadLetters.DeadLetterDepths(t.Context())
+		sub, err := engine.Of(w.mesh).Registry.Subscription(t.Context(), "audit")
 		return err == nil && dead["audit"] == 1 && sub.Durable.Pending == 0 && sub.Durable.AckPending == 0
 	})
 	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))

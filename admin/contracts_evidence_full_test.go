@@ -12,8 +12,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -113,7 +113,7 @@ func TestCodecsAndStepsThatReadNothing(t *testing.T) {
 	orders := flow.New(outbox.New(w.env.Pool), flow.Definition[inCents]{Name: "order", Steps: []flow.Step[inCents]{flow.Await[inCents](placed)}})
 	w.env.Handle(orders.Subscription())
 	placed.Codec = mesh.NewCodec("application/protobuf", json.Marshal, json.Unmarshal)
-	binary, _ := meshaccess.Private.TopicShape(placed)
+	binary, _ := engine.TopicShape(placed)
 	for _, writer := range []shape.Writer{binary, writerOf[[]int]("order.placed")} {
 		meshtest.Await(t, "the flow to be the reader of a safe change", func() bool {
 			check := w.awaitCheck(writing(writer), "safe")

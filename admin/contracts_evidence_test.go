@@ -9,10 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -58,7 +58,7 @@ func (w contractWorld) exec(sql string, args ...any) {
 // deploy leaves what a process leaves that has run the handlers of one subscription, and has stopped.
 func (w contractWorld) deploy(subs ...mesh.Subscription) {
 	w.t.Helper()
-	w.must(w.mesh.Place(w.t.Context(), subs...))
+	w.must(engine.Of(w.mesh).Place(w.t.Context(), subs...))
 	build, bucket := readers.NewBuild(fileOf("", subs).Readers, nil), kv.Open(w.mesh.JetStream(), w.mesh.Names.FloorsBucket())
 	w.must(errors.Join(build.Store(w.t.Context(), bucket, subs[0].Name, true, time.Now()), build.End(w.t.Context(), bucket, subs[0].Name, time.Now())))
 }
@@ -78,7 +78,7 @@ func (w contractWorld) handled(days int, payload string) {
 func fileOf(service string, subs []mesh.Subscription, writers ...shape.Writer) shape.File {
 	f := shape.File{Service: service, Writers: writers}
 	for _, sub := range subs {
-		r, w := meshaccess.Private.Shapes(sub)
+		r, w := engine.Shapes(sub)
 		f.Readers = append(f.Readers, r...)
 		f.Writers = append(f.Writers, w...)
 	}

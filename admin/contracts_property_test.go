@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/kv"
@@ -102,7 +103,7 @@ func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 		for i := range 1 + r.IntN(2) {
 			deployed = append(deployed, form{fields: map[string]any{"A": 1, string(rune('A' + r.IntN(3))): 1}})
 			reader := readerOf(i, deployed[i])
-			w.must(errors.Join(w.mesh.Place(t.Context(), handlerOf[struct{}](reader.Consumer, eventType)),
+			w.must(errors.Join(engine.Of(w.mesh).Place(t.Context(), handlerOf[struct{}](reader.Consumer, eventType)),
 				readers.NewBuild([]shape.Reader{reader}, nil).Store(t.Context(), bucket, reader.Subscription, true, time.Now())))
 		}
 

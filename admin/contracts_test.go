@@ -13,12 +13,13 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -64,7 +65,7 @@ func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
 	_, stopOld = service.Handle(readerOf[inCents]("loyalty", "order.placed"))
 	awaitProcesses(1)
 	meshtest.Await(t, "the old version to pull", func() bool {
-		sub, err := m.Subscription(t.Context(), "loyalty")
+		sub, err := engine.Of(m).Registry.Subscription(t.Context(), "loyalty")
 		return err == nil && sub.Durable != nil && sub.Durable.Waiting > 0
 	})
 	_, stopNew := service.Handle(readerOf[inAmount]("loyalty", "order.placed"))
@@ -76,11 +77,11 @@ func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
 	stopNew()
 	s.awaitCheck(empty, "breaks", fmt.Sprintf(amount, "loyalty"))
 
-	if err := m.RenameSubscription(t.Context(), "loyalty", "points", true); err != nil {
+	if err := engine.Of(m).Registry.RenameSubscription(t.Context(), "loyalty", "points", true); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitCheck(empty, "breaks", fmt.Sprintf(amount, "points"))
-	if err := m.RemoveSubscription(t.Context(), "points", mesh.RemoveOptions{Force: true}); err != nil {
+	if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), "points", meshtype.RemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitCheck(empty, "safe")
@@ -114,7 +115,7 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 		mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw)), mesh.Handle(mesh.RawRoute("elsewhere", mesh.AnyType), raw),
 		mesh.Handle(codec.For("codec"), func(context.Context, mesh.Delivery[inCents]) error { return nil }))
 	// A process without stored shapes runs one subscription, and has stopped in another.
-	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("shapeless", "order.placed"), raw), mesh.Handle(mesh.RawRoute("stopped", "order.placed"), raw)))
+	must(engine.Of(m).Place(t.Context(), mesh.Handle(mesh.RawRoute("shapeless", "order.placed"), raw), mesh.Handle(mesh.RawRoute("stopped", "order.placed"), raw)))
 	must(bucket.Set(t.Context(), floors.Process.Key("old"), roster.Process{SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{
 		{Name: "shapeless", Routes: map[string][]string{"shapeless": {"order.placed"}}},
 	}}))
@@ -223,9 +224,9 @@ func TestReadersThatNATSLostOrThatMovedAreNeverSafe(t *testing.T) {
 		"order.lost: consumer lost gets this type, but has no subscription: NATS may have lost it")
 
 	// The durable is lost, and the bucket is not.
-	sub, err := m.Subscription(t.Context(), "loyalty")
+	sub, err := engine.Of(m).Registry.Subscription(t.Context(), "loyalty")
 	must(err)
-	must(bucket.Set(t.Context(), sub.Durable.Name, mesh.Checkpoint{Subscription: sub.Name, Kind: sub.Kind, Consumers: sub.Consumers}))
+	must(bucket.Set(t.Context(), sub.Durable.Name, meshtype.Checkpoint{Subscription: sub.Name, Kind: sub.Kind, Consumers: sub.Consumers}))
 	must(m.JetStream().DeleteConsumer(t.Context(), m.Names.EventsStream(), sub.Durable.Name))
 	s.awaitCheck(writing(writerOf[inAmount]("order.placed")), "breaks", "order.placed: loyalty"+cents)
 
@@ -234,7 +235,7 @@ func TestReadersThatNATSLostOrThatMovedAreNeverSafe(t *testing.T) {
 	s.awaitCheck(writing(writerOf[inAmount]("order.paid")), "cannot_tell", "order.paid: mail has taken over a consumer, and has stored no shapes for it")
 
 	raw := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
-	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("flow-checkout", mesh.AnyType), raw)))
+	must(engine.Of(m).Place(t.Context(), mesh.Handle(mesh.RawRoute("flow-checkout", mesh.AnyType), raw)))
 	reply := writerOf[inAmount]("stock.reserve")
 	reply.Consumer = "stock"
 	reply.Reply = true
@@ -250,7 +251,7 @@ func TestCheckSeesDroppedTypesOwnReadersAndEndpointsWithoutEvents(t *testing.T) 
 	renamed.Base = writing(writerOf[inCents]("order.placed")).File
 	s.awaitCheck(renamed, "breaks", "order.placed: loyalty handles this type, which would no longer be written")
 
-	own, _ := meshaccess.Private.Shapes(readerOf[inCents]("books", "order.paid"))
+	own, _ := engine.Shapes(readerOf[inCents]("books", "order.paid"))
 	file := shape.File{Writers: []shape.Writer{writerOf[inAmount]("order.paid")}, Readers: own}
 	s.awaitCheck(client.ContractCheckRequest{File: file.Encode()}, "breaks", `order.paid: books reads "cents" (integer), which is not written`)
 

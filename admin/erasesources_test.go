@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -52,7 +53,7 @@ func TestEraseSparesAnotherOutboxUntilItIsRetired(t *testing.T) {
 				t.Errorf("%s: %s has %d messages, want %d", when, name, left, wantLeft)
 			}
 		}
-		r, _, err := m.Record(ctx, "mail", row.ID)
+		r, _, err := engine.Of(m).Ledger.Record(ctx, "mail", row.ID)
 		if err != nil || r == nil || (r.ErrorMessage != "") != (wantLeft > 0) {
 			t.Errorf("%s: the failure record is %+v, %v", when, r, err)
 		}
@@ -87,7 +88,7 @@ func TestEraseOnACopySkipsNoEventOfItsOriginal(t *testing.T) {
 		if !errors.Is(err, ErrUnfinished) || !strings.Contains(err.Error(), "jetmesh outbox detach") {
 			t.Errorf("%s: got %v, want a refusal that names the remedy", when, err)
 		}
-		if r, _, err := m.Record(ctx, "mail", row.ID); err != nil || r == nil || !r.Exhausted {
+		if r, _, err := engine.Of(m).Ledger.Record(ctx, "mail", row.ID); err != nil || r == nil || !r.Exhausted {
 			t.Errorf("%s: the original's failure record is %+v, %v; want it exhausted", when, r, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -37,7 +38,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	later := func(_ context.Context, d mesh.Delivery[[]byte]) error { return mesh.Postpone(time.Hour, down(d)) }
 	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", "order.made"), fail), mesh.Handle(mesh.RawRoute("orders", "order.later"), later), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail)))
 	meshtest.Await(t, "the subscriptions", func() bool {
-		list, err := m.Durables(t.Context())
+		list, err := engine.Of(m).Registry.Durables(t.Context())
 		return err == nil && len(list) == 3
 	})
 	for i := range 12 {

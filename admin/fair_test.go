@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -18,7 +19,7 @@ func TestSubscriptionListsTheTenantsThatWait(t *testing.T) {
 	s := serve(t, env)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	sub.FairBy = "tenant"
-	if err := env.NewMesh().Place(t.Context(), meshtest.Unordered(sub)); err != nil {
+	if err := engine.Of(env.NewMesh()).Place(t.Context(), meshtest.Unordered(sub)); err != nil {
 		t.Fatal(err)
 	}
 	e := meshtest.Event("billing")

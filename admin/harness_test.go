@@ -19,8 +19,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -304,14 +304,14 @@ type (
 )
 
 func writerOf[T any](eventType string) shape.Writer {
-	w, _ := meshaccess.Private.TopicShape(mesh.Topic[T]{Type: eventType})
+	w, _ := engine.TopicShape(mesh.Topic[T]{Type: eventType})
 	return w
 }
 
 func reading(subs ...mesh.Subscription) client.ContractCheckRequest {
 	var f shape.File
 	for _, sub := range subs {
-		r, _ := meshaccess.Private.Shapes(sub)
+		r, _ := engine.Shapes(sub)
 		f.Readers = append(f.Readers, r...)
 	}
 	return client.ContractCheckRequest{File: f.Encode()}

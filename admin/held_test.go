@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -62,7 +64,7 @@ func TestEventsThatWaitFiveMinutesBehindAnotherAlert(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		p.expectAlerts("subscription.unhealthy: shipping needs attention")
 
-		subs, err := m.Subscriptions(t.Context())
+		subs, err := engine.Of(m).Registry.Subscriptions(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,7 +72,7 @@ func TestEventsThatWaitFiveMinutesBehindAnotherAlert(t *testing.T) {
 		if !strings.Contains(c.Evidence, "behind event "+head) || !regexp.MustCompile(`replay or skip.*subs set shipping --unordered`).MatchString(c.Remedy) {
 			t.Errorf("got %s; %s", c.Evidence, c.Remedy)
 		}
-		if err := m.SetSubscription(t.Context(), "shipping", mesh.Settings{Ordered: new(false)}, 0); err != nil {
+		if err := engine.Of(m).Registry.SetSubscription(t.Context(), "shipping", mesh.Settings{Ordered: new(false)}, 0); err != nil {
 			t.Fatal(err)
 		}
 		p.AwaitStatus(follower, outbox.StatusFailed) // it is postponed too
@@ -95,7 +97,9 @@ func TestOverviewNamesDeadLettersWithoutRows(t *testing.T) {
 	if want := "dead ls --subscription ledger"; !strings.Contains(string(body), want) {
 		t.Errorf("got %s, want %s in it", body, want)
 	}
-	err := m.EachDeadLetter(t.Context(), mesh.DeadFilter{}, func(d mesh.DeadLetter) error { return m.DiscardDeadLetter(t.Context(), d.Seq) })
+	err := engine.Of(m).DeadLetters.EachDeadLetter(t.Context(), meshtype.DeadFilter{}, func(d meshtype.DeadLetter) error {
+		return engine.Of(m).DeadLetters.DiscardDeadLetter(t.Context(), d.Seq)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -122,7 +123,7 @@ func TestRetryThatIsHoursAwayLeavesNoMessage(t *testing.T) {
 		m, _ := o.Handle(returning("mail", mesh.RetryAfter(3*time.Hour, errors.New("the mailbox is full"))))
 		row := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
 		time.Sleep(10 * time.Second)
-		if d, _, err := m.Durable(t.Context(), m.Names.OwnerDurable("mail")); err != nil || d.Lag() != 0 || time.Until(*row.NextRetryAt) < 179*time.Minute {
+		if d, _, err := engine.Of(m).Registry.Durable(t.Context(), m.Names.OwnerDurable("mail")); err != nil || d.Lag() != 0 || time.Until(*row.NextRetryAt) < 179*time.Minute {
 			t.Errorf("got %d messages, a retry at %s and %v; want none, and a retry in three hours", d.Lag(), row.NextRetryAt, err)
 		}
 	})

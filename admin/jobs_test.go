@@ -16,6 +16,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/server"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -261,7 +263,7 @@ func TestDeadLettersAndCommandsAreReplayedInBatches(t *testing.T) {
 		t.Errorf("got job %+v; want Total 30, Replayed 30, RefusedCount 0", got)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 30)
-	if left, _, err := s.Mesh.DeadLetters(t.Context(), mesh.DeadFilter{}, 200, ""); err != nil || len(left) != 0 {
+	if left, _, err := engine.Of(s.Mesh).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 200, ""); err != nil || len(left) != 0 {
 		t.Errorf("%d dead letters are left, %v; want none", len(left), err)
 	}
 

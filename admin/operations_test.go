@@ -18,6 +18,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -272,7 +274,7 @@ func TestDecisionAgainstAFinishingHandlerHasOneWinner(t *testing.T) {
 				t.Errorf("%s lost: got %s; want CurrentStatus %v", action, body, outbox.StatusDispatched)
 			}
 			env.AwaitStatus(id, outbox.StatusDispatched)
-			if rec, _, err := m.Record(t.Context(), "orders", id); err != nil || rec != nil && rec.Status != mesh.RecordDispatched {
+			if rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id); err != nil || rec != nil && rec.Status != meshtype.RecordDispatched {
 				t.Errorf("%s lost, and the record is %+v, %v", action, rec, err)
 			}
 		default:
@@ -349,7 +351,7 @@ func TestTraceTellsAWholeLifeInOrder(t *testing.T) {
 				if next < len(want) && string(it.Kind)+" "+it.Status == want[next] {
 					next++
 				}
-				record = record || it.Kind == "record" && it.Subscription == "orders" && it.Status == mesh.RecordDispatched
+				record = record || it.Kind == "record" && it.Subscription == "orders" && it.Status == meshtype.RecordDispatched
 			}
 			return next == len(want) && record && trace.Incomplete == nil
 		})
@@ -370,7 +372,7 @@ func TestDeadLetterIsReplayedOnceToItsSubscription(t *testing.T) {
 	owner.mended.Store(true)
 	m, _ := env.Handle(owner.on("orders"), mesh.Tap("audit", tap.on("orders")), owner.on("bills"))
 	meshtest.Await(t, "the subscriptions", func() bool { // what was written before a tap began is not the tap's
-		list, err := m.Durables(t.Context())
+		list, err := engine.Of(m).Registry.Durables(t.Context())
 		return err == nil && len(list) == 3
 	})
 	tapped := env.Write(about("orders", "down"))[0].Row.ID
@@ -468,7 +470,7 @@ func TestSummaryCountsWhatFailedAtOwnersOrWasSkipped(t *testing.T) {
 	owner, tap := newWorker(), newWorker()
 	m, _ := env.Handle(owner.on("bills"), newWorkerMended().on("orders"), mesh.Tap("audit", tap.on("orders")))
 	meshtest.Await(t, "the subscriptions", func() bool {
-		list, err := m.Durables(t.Context())
+		list, err := engine.Of(m).Registry.Durables(t.Context())
 		return err == nil && len(list) == 3
 	})
 	env.AwaitStatus(env.Write(about("bills", "down"))[0].Row.ID, outbox.StatusFailed)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/upkeep"
 )
@@ -31,7 +31,7 @@ func (a *Admin) reconcile(ctx context.Context) error {
 				a.log.Debug().Err(err).Msg("cannot delete replaced shapes")
 			}
 		}
-		if err := meshaccess.Engine(a.cfg.Mesh).Registry.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
+		if err := engine.Of(a.cfg.Mesh).Registry.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("look after pauses")
 		}
 		if time.Since(retried) > time.Minute {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -153,7 +155,7 @@ func TestReplayCountsWhatWasHandledMeanwhile(t *testing.T) {
 	env.AwaitStatus(ids[2], outbox.StatusDispatched)
 	for _, letter := range allLetters(s, "") {
 		if letter.EventId == ids[0] { // as the next sweep would
-			if err := s.admin.Service.Mesh.DiscardDeadLetter(t.Context(), uint64(letter.Seq)); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+			if err := engine.Of(s.admin.Service.Mesh).DeadLetters.DiscardDeadLetter(t.Context(), uint64(letter.Seq)); err != nil && !errors.Is(err, meshtype.ErrNoDeadLetter) {
 				t.Fatal(err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -27,7 +28,7 @@ type Service struct {
 	Mesh        *mesh.Mesh
 	Operator    outbox.Operator
 	Sagas       saga.Operator
-	Failures    *mesh.View
+	Failures    *view.View
 	Commands    command.Commands
 	CommandView *command.View
 	Jobs        *Jobs

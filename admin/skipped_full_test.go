@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/jobs"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -107,7 +108,7 @@ func TestSkipThatWasStoredWithoutAListSaysSo(t *testing.T) {
 	s := serve(t, meshtest.New(t))
 	job := s.runJob("/events/skip-batch", client.EventBatch{Ids: s.writeMany("orders", 2)})
 	m := s.env.NewMesh()
-	bucket, key := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}, jobs.ChunkKey(jobs.Key(job.Id), 0)
+	bucket, key := engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}, jobs.ChunkKey(jobs.Key(job.Id), 0)
 	_, revision, _, err := bucket.Get(t.Context(), key)
 	if err == nil {
 		_, err = bucket.Put(t.Context(), key, []byte(`{"ended":true,"done":2}`), revision, time.Hour) // as 0.7 leaves it

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -29,7 +30,7 @@ func TestServerThatHasJustStartedCallsNoEndpointEmpty(t *testing.T) {
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	env.Write(meshtest.Event("orders"))
 	meshtest.Await(t, "the event to wait", func() bool {
-		state, err := m.Subscription(t.Context(), endpoints.SubscriptionOf(e.ID))
+		state, err := engine.Of(m).Registry.Subscription(t.Context(), endpoints.SubscriptionOf(e.ID))
 		return err == nil && state.Durable != nil && state.Durable.Pending == 1
 	})
 	stopRelay()

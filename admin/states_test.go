@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -80,7 +81,7 @@ func (s *server) pause(subscription string) {
 func started(t *testing.T, env *meshtest.Env, subs ...mesh.Subscription) (stop func()) {
 	t.Helper()
 	m, stop := env.Handle(subs...)
-	if err := m.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return stop
@@ -150,7 +151,7 @@ func TestHangingHandlersShowAsRunning(t *testing.T) {
 	deaf.Timeout = 100 * time.Millisecond
 	batch := mesh.HandleBatch(mesh.RawRoute("batch", mesh.AnyType), func(context.Context, mesh.Batch[[]byte]) error { <-release; return nil })
 	m, _ := env.Handle(again, deaf, batch, mesh.Handle(mesh.RawRoute("tapped", mesh.AnyType), newWorker().handle), mesh.Tap("stats", mesh.Handle(mesh.RawRoute("tapped", mesh.AnyType), hang)))
-	if err := m.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	written := env.Write(about("again", "O-1"), about("deaf", "O-1"), about("batch", "O-1"), about("batch", "O-2"), about("tapped", "O-1"))

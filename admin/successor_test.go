@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
@@ -94,7 +94,7 @@ func TestSuccessorTakesOverOnlyFromAnOutboxThatWasDropped(t *testing.T) {
 
 			if c.proven {
 				meshtest.Await(t, "the successor to be the only outbox", func() bool { return len(s.sampledOutboxes()) == 1 })
-				readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+				readers, err := engine.Of(m).Registry.OutcomeReaders(ctx)
 				check(nil, err)
 				index, _, err := reports.Index(ctx)
 				if err != nil || len(readers) != 1 || slices.Contains(index.Outboxes, old) {

@@ -15,6 +15,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -155,7 +157,7 @@ func TestWebhookEndpoints(t *testing.T) {
 		}
 	}
 
-	failed, err := json.Marshal(mesh.Record{EventID: id, Subscription: queue, Consumer: "orders", Status: mesh.RecordFailed, Exhausted: true, ErrorCode: "webhook_status"})
+	failed, err := json.Marshal(meshtype.Record{EventID: id, Subscription: queue, Consumer: "orders", Status: meshtype.RecordFailed, Exhausted: true, ErrorCode: "webhook_status"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +210,7 @@ func TestWebhookEndpoints(t *testing.T) {
 		}
 	}
 	// Nor does anybody find one who may read tokens and answers to repeated requests.
-	err = mesh.Documents{Mesh: s.admin.Service.Mesh, Bucket: "mesh-admin"}.All(t.Context(), ">", func(key string, data []byte, _ uint64) {
+	err = engine.Documents{Mesh: s.admin.Service.Mesh, Bucket: "mesh-admin"}.All(t.Context(), ">", func(key string, data []byte, _ uint64) {
 		if strings.Contains(string(data), "s3cr3t") {
 			t.Errorf("a secret stands under %s", key)
 		}

@@ -16,6 +16,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/testkit/meshtest"
@@ -148,7 +150,7 @@ func TestPowerCutLosesNoWebhook(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := newLossyStore(t)
-			_, err := l.admin.Service.Mesh.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: c.depth}, nil)
+			_, err := engine.Of(l.admin.Service.Mesh).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: c.depth}, nil)
 			l.check(err)
 			plain, first := l.endpoint("")
 			ordered, second := l.endpoint(`,"ordered":true`)
@@ -225,9 +227,9 @@ func TestRestartOfNATSRepeatsNoDiscardedWebhookNorItsSuccessor(t *testing.T) {
 	l.stop() // so that the restart puts all events in doubt
 	c.knows("another secret")
 	writeOrders(l.env, 1)
-	var dead []mesh.DeadLetter
+	var dead []meshtype.DeadLetter
 	meshtest.Await(t, "the dead letter", func() bool {
-		dead, _, _ = m.DeadLetters(ctx, mesh.DeadFilter{Subscription: e.Subscription}, 1, "")
+		dead, _, _ = engine.Of(m).DeadLetters.DeadLetters(ctx, meshtype.DeadFilter{Subscription: e.Subscription}, 1, "")
 		return len(dead) == 1
 	})
 	l.check(upkeep.Discard(ctx, m, dead[0].Seq, "ann"))
@@ -380,7 +382,7 @@ func TestReplayThatAnOldReleaseOwesIsSent(t *testing.T) {
 	c, e := l.endpoint("")
 	l.stop()
 	m := l.admin.Service.Mesh
-	bucket, key := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}, "owed-replay."+e.Id
+	bucket, key := engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}, "owed-replay."+e.Id
 	owed := fmt.Sprintf(`{"endpoint":%q,"since":%q,"until":%q,"purged":{"another outbox":%[3]q}}`, e.Id, time.Now().Add(-2*time.Hour).Format(time.RFC3339), time.Now().Add(-time.Minute).Format(time.RFC3339))
 	_, err := bucket.Put(t.Context(), key, []byte(owed), 0, 0)
 	l.check(err)

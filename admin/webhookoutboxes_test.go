@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/hookkeeper"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -44,7 +44,7 @@ func TestEachOutboxConvertsItsSharedGaps(t *testing.T) {
 		for name, consumer := range map[string]string{endpoints.RouterOf("orders"): "orders", invoices: "invoices", "hook_removed": "orders"} {
 			data, err := json.Marshal(hookqueue.SharedGap{Subscription: name, Gap: hookqueue.Gap{Consumer: consumer, Source: own.Source, Since: since, Until: until}})
 			must(err)
-			_, err = mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Put(ctx, hookqueue.SharedGapKey+own.Source+"."+name, data, 0, 0)
+			_, err = engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Put(ctx, hookqueue.SharedGapKey+own.Source+"."+name, data, 0, 0)
 			must(err)
 		}
 	}

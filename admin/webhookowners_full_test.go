@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -40,7 +42,7 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 		as[client.WebhookEndpoint](s, s.token, "DELETE", "/webhook-endpoints/"+e.Id, "", 200)
 		meshtest.Await(t, "the durable to be deleted", func() bool {
 			s.admin.LookAtEndpoints(t.Context())
-			_, found, err := m.Durable(t.Context(), m.Names.OwnerDurable(e.Subscription))
+			_, found, err := engine.Of(m).Registry.Durable(t.Context(), m.Names.OwnerDurable(e.Subscription))
 			return err == nil && !found
 		})
 		s.admin.LookAtEndpoints(t.Context())
@@ -58,7 +60,7 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 	decide(write("refused", outbox.StatusFailed), "skip")
 	exhausted := write("refused", outbox.StatusFailed)
 	meshtest.Await(t, "the acks", func() bool {
-		d, found, _ := m.Durable(t.Context(), m.Names.OwnerDurable(first.Subscription))
+		d, found, _ := engine.Of(m).Registry.Durable(t.Context(), m.Names.OwnerDurable(first.Subscription))
 		return found && d.Lag() == 0
 	})
 	stop()
@@ -79,7 +81,7 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 
 	meshtest.Await(t, "the removed endpoint to be forgotten", func() bool {
 		s.admin.LookAtEndpoints(t.Context())
-		_, err := m.Subscription(t.Context(), first.Subscription)
+		_, err := engine.Of(m).Registry.Subscription(t.Context(), first.Subscription)
 		return errors.Is(err, mesh.ErrNoSubscription)
 	})
 	decide(exhausted, "replay")
@@ -133,7 +135,7 @@ func (o *ownerSwap) write(consumer, eventType, aggregate string) string {
 
 func (o *ownerSwap) awaitAcks(subscription string) {
 	meshtest.Await(o.t, "the acks", func() bool {
-		d, found, _ := o.m.Durable(o.t.Context(), o.m.Names.OwnerDurable(subscription))
+		d, found, _ := engine.Of(o.m).Registry.Durable(o.t.Context(), o.m.Names.OwnerDurable(subscription))
 		return found && d.Lag() == 0
 	})
 }
@@ -141,7 +143,7 @@ func (o *ownerSwap) awaitAcks(subscription string) {
 func (o *ownerSwap) removeGo(stop func()) {
 	o.awaitAcks("payments")
 	stop()
-	if err := o.m.RemoveSubscription(o.t.Context(), "payments", mesh.RemoveOptions{Force: true}); err != nil {
+	if err := engine.Of(o.m).Registry.RemoveSubscription(o.t.Context(), "payments", meshtype.RemoveOptions{Force: true}); err != nil {
 		o.t.Fatal(err)
 	}
 }
@@ -154,7 +156,7 @@ func (o *ownerSwap) remove(e client.WebhookEndpoint) {
 	o.request("DELETE", "/webhook-endpoints/"+e.Id, "", 200)
 	meshtest.Await(o.t, "the durable to be deleted", func() bool {
 		o.look()
-		_, found, err := o.m.Durable(o.t.Context(), o.m.Names.OwnerDurable(e.Subscription))
+		_, found, err := engine.Of(o.m).Registry.Durable(o.t.Context(), o.m.Names.OwnerDurable(e.Subscription))
 		return err == nil && !found
 	})
 }
@@ -196,7 +198,7 @@ func TestReturningOwnerResumesWhereTheEndpointStopped(t *testing.T) {
 	o.AwaitStatus(waiting, outbox.StatusDispatched)
 	o.AwaitStatus(other, outbox.StatusDispatched)
 	o.checkGoGot(first, other, waiting)
-	if rec, _, err := o.m.Record(t.Context(), "payments", exhausted); err != nil || rec != nil && !rec.Closed() {
+	if rec, _, err := engine.Of(o.m).Ledger.Record(t.Context(), "payments", exhausted); err != nil || rec != nil && !rec.Closed() {
 		t.Errorf("the event that the endpoint has handled has the record %+v, error %v; want it closed", rec, err)
 	}
 }
@@ -233,7 +235,7 @@ func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	stop = runEndpoints(t, o.Env)
 	free := o.write("pay", "good", "2")
 	o.AwaitStatus(free, outbox.StatusDispatched)
-	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable(e.Subscription)); err != nil || !d.Ordered {
+	if d, _, err := engine.Of(o.m).Registry.Durable(t.Context(), o.m.Names.OwnerDurable(e.Subscription)); err != nil || !d.Ordered {
 		t.Fatalf("the endpoint's durable is %+v, error %v; want it to hold", d, err)
 	}
 	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), head, outbox.Action{By: "ann"}); err != nil {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
@@ -42,10 +44,10 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	if r := s.ask("POST", base+path+"/redeliver", `{"eventId":"`+ids[0]+`"}`); r.status != 503 {
 		t.Errorf("redelivery to a full queue: got %s; want status 503", r)
 	}
-	if _, err := m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 2}, nil); err == nil {
+	if _, err := engine.Of(m).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 2}, nil); err == nil {
 		t.Error("the stream was shrunk below what waits")
 	}
-	if _, err := m.EndSubscription(t.Context(), e.Subscription, mesh.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
+	if _, err := engine.Of(m).Registry.EndSubscription(t.Context(), e.Subscription, meshtype.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
 		t.Errorf("ending a queue as a subscription: got %v; want an error that points to jetmesh webhooks", err)
 	}
 	as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
@@ -60,7 +62,7 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	meshtest.Await(t, "queues and router to go", func() bool {
 		s.admin.LookAtEndpoints(t.Context())
 		queues, err := hookqueue.Of(m).List(t.Context())
-		subs, err2 := m.Subscriptions(t.Context())
+		subs, err2 := engine.Of(m).Registry.Subscriptions(t.Context())
 		return err == nil && err2 == nil && len(queues)+len(subs) == 0
 	})
 }

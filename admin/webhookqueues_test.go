@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -19,7 +20,7 @@ import (
 // runQueues runs endpoints. A depth of 0 is the default.
 func runQueues(t *testing.T, env *meshtest.Env, m *mesh.Mesh, depth int64) {
 	t.Helper()
-	if _, err := m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: depth}, nil); err != nil {
+	if _, err := engine.Of(m).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: depth}, nil); err != nil {
 		t.Fatal(err)
 	}
 	runEndpoints(t, env)
@@ -167,7 +168,7 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	for i, body := range []string{`{"failedOnly":true,` + from + `}`, `{` + from + `}`} {
 		job := as[client.Job](s, token, "POST", replay, body, 202)
 		meshtest.Await(t, "the job and its events", func() bool {
-			rec, _, _ := m.Record(t.Context(), own.Subscription, failed)
+			rec, _, _ := engine.Of(m).Ledger.Record(t.Context(), own.Subscription, failed)
 			return rec != nil && rec.Closed() && as[client.Job](s, token, "GET", "/jobs/"+job.Id, "", 200).State == client.JobStateSucceeded
 		})
 		acme.await(t, i+1, first, failed)

@@ -12,8 +12,9 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -29,9 +30,9 @@ func TestEventOutsideAnEndpointsFiltersIsNotResent(t *testing.T) {
 	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1,"allTenants":true`), 201)
 	runEndpoints(t, env)
 	path, id := "/webhook-endpoints/"+e.Id, writeFor(env, "acme")
-	var dead []mesh.DeadLetter
+	var dead []meshtype.DeadLetter
 	meshtest.Await(t, "the dead letter", func() bool {
-		dead, _, _ = m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: e.Subscription}, 10, "")
+		dead, _, _ = engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{Subscription: e.Subscription}, 10, "")
 		return len(dead) == 1
 	})
 	filter := func(types string) string {

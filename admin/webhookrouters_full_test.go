@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -77,7 +78,7 @@ func TestEndpointGetsLaterEventsWhateverTheirOwnerDoes(t *testing.T) {
 			s.sql(`update mesh.outbox set published_at = published_at - interval '1 minute'`) // beyond the allowance for clocks
 			if state == "stopped" {
 				stop()
-			} else if _, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil {
+			} else if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour), ""); err != nil {
 				t.Fatal(err)
 			}
 			first, second := newCustomer(t), newCustomer(t)
@@ -85,7 +86,7 @@ func TestEndpointGetsLaterEventsWhateverTheirOwnerDoes(t *testing.T) {
 			write := func() string { return env.Write(about("orders", "1"))[0].Row.ID }
 			earlier := write()
 			meshtest.Await(t, "the event to wait at the router", func() bool {
-				router, err := m.Subscription(t.Context(), endpoints.RouterOf("orders"))
+				router, err := engine.Of(m).Registry.Subscription(t.Context(), endpoints.RouterOf("orders"))
 				return err == nil && router.Lag() == 1
 			})
 			as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", second.endpoint(`,"ordered":true`), 201)
@@ -128,10 +129,10 @@ func TestLastEndpointLeavesNothingWaiting(t *testing.T) {
 			as[client.WebhookEndpoint](s, s.token, "DELETE", "/webhook-endpoints/"+id, "", 200)
 			meshtest.Await(t, "the router and its rows to go", func() bool {
 				s.admin.LookAtEndpoints(t.Context())
-				subs, err := m.Subscriptions(t.Context())
+				subs, err := engine.Of(m).Registry.Subscriptions(t.Context())
 				return err == nil && len(subs) == 1 && waiting() == 0 && s.sql(`select from mesh.tap`) == 0
 			})
-			if declared, err := meshaccess.Engine(m).Registry.Taps(t.Context()); err != nil || len(declared[taps.RouterConsumer(consumer)].Types) > 0 {
+			if declared, err := engine.Of(m).Registry.Taps(t.Context()); err != nil || len(declared[taps.RouterConsumer(consumer)].Types) > 0 {
 				t.Errorf("got the taps %v and error %v, want none", declared, err)
 			}
 			var causes []client.Cause
@@ -170,7 +171,7 @@ func TestEndpointMissesNothingIfItsRouterIsRemovedByMistake(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatched, 3)
 	env.AwaitCount(outbox.StatusDispatching, 1) // the router's first copy
 
-	if err := m.RemoveSubscription(t.Context(), endpoints.RouterOf("orders"), mesh.RemoveOptions{Forget: true, Force: true}); err != nil {
+	if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), endpoints.RouterOf("orders"), meshtype.RemoveOptions{Forget: true, Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatching, 0)
@@ -200,7 +201,7 @@ func TestRouterStartsWithTheOldestEndpoint(t *testing.T) {
 	if err := registry.Place(t.Context(), &newer); err != nil {
 		t.Fatal(err)
 	}
-	declared, err := meshaccess.Engine(env.NewMesh()).Registry.Taps(t.Context())
+	declared, err := engine.Of(env.NewMesh()).Registry.Taps(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,8 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
@@ -54,14 +56,14 @@ func (s hookedShop) write(eventType, tenant string) string {
 func (s hookedShop) settle() {
 	s.t.Helper()
 	meshtest.Await(s.t, "endpoints without waiting events", func() bool {
-		subs, err := s.m.Subscriptions(s.t.Context())
-		if err != nil || slices.ContainsFunc(subs, func(sub mesh.SubscriptionState) bool { return sub.Lag() > 0 }) {
+		subs, err := engine.Of(s.m).Registry.Subscriptions(s.t.Context())
+		if err != nil || slices.ContainsFunc(subs, func(sub meshtype.SubscriptionState) bool { return sub.Lag() > 0 }) {
 			return false
 		}
-		if !slices.ContainsFunc(subs, func(sub mesh.SubscriptionState) bool { return endpoints.IsRouter(&sub) }) {
+		if !slices.ContainsFunc(subs, func(sub meshtype.SubscriptionState) bool { return endpoints.IsRouter(&sub) }) {
 			return true
 		}
-		if slices.ContainsFunc(subs, func(sub mesh.SubscriptionState) bool {
+		if slices.ContainsFunc(subs, func(sub meshtype.SubscriptionState) bool {
 			return endpoints.IsRouter(&sub) && !s.hasRouted(sub.Consumers[0])
 		}) {
 			return false
@@ -258,7 +260,7 @@ func (s hookedShop) upgrade() {
 // storeWithoutChoice rewrites an endpoint in the stored form that has neither allTenants nor named.
 func (s hookedShop) storeWithoutChoice(id string, types ...string) {
 	s.t.Helper()
-	bucket := mesh.Documents{Mesh: s.m, Bucket: s.m.Names.WebhooksBucket()}
+	bucket := engine.Documents{Mesh: s.m, Bucket: s.m.Names.WebhooksBucket()}
 	data, revision, _, err := bucket.Get(s.t.Context(), "endpoint."+id)
 	if err != nil {
 		s.t.Fatal(err)

@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
@@ -51,7 +53,7 @@ func newTapEndpoint(t *testing.T, depth int64) *tapEndpoint {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
 	e := newStoredEndpoint(t, env, "orders")
-	_, err := e.m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: depth}, nil)
+	_, err := engine.Of(e.m).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: depth}, nil)
 	e.check(err)
 	e.storeTap(e.Subscription, "orders")
 	e.edit(func(stored *endpoints.Endpoint) { stored.QueuedAt = time.Time{} })
@@ -101,7 +103,7 @@ func (e *tapEndpoint) forgetVersion() {
 // upgradeAndAwait returns all that the endpoint has received once nothing waits.
 func (e *tapEndpoint) upgradeAndAwait(ids []string) []string {
 	e.t.Helper()
-	e.check(e.m.ApplyTopology(e.t.Context(), mesh.Topology{}))
+	e.check(engine.Of(e.m).Topology.ApplyTopology(e.t.Context(), mesh.Topology{}))
 	runEndpoints(e.t, e.env)
 	serve(e.t, e.env)
 	e.await(e.t, 1, ids...)
@@ -143,7 +145,7 @@ func TestUpgradeGivesEndpointsTheBacklogsOfTheirRouters(t *testing.T) {
 			m, stopOwner := env.Handle(mesh.Handle(mesh.RawRoute(endpoints.TopicsConsumer, mesh.AnyType), ignoreEvent)) // without one, only 0.8 sends messages
 			written, published := newStoredEndpoint(t, env, "orders"), newStoredEndpoint(t, env, endpoints.TopicsConsumer)
 			check := written.check
-			_, err := m.ChangeStreams(ctx, mesh.Topology{WebhookQueueDepth: depth}, nil)
+			_, err := engine.Of(m).Topology.ChangeStreams(ctx, mesh.Topology{WebhookQueueDepth: depth}, nil)
 			check(err)
 			write := map[*tapEndpoint]func(n int) []string{
 				written:   func(n int) []string { return writeOrders(env, n) },
@@ -163,11 +165,11 @@ func TestUpgradeGivesEndpointsTheBacklogsOfTheirRouters(t *testing.T) {
 			}
 			stopOwner()
 			meshtest.Await(t, "the owner to be removed", func() bool {
-				return m.RemoveSubscription(ctx, endpoints.TopicsConsumer, mesh.RemoveOptions{Forget: true}) == nil
+				return engine.Of(m).Registry.RemoveSubscription(ctx, endpoints.TopicsConsumer, meshtype.RemoveOptions{Forget: true}) == nil
 			})
 			written.forgetVersion()
 
-			check(m.ApplyTopology(ctx, mesh.Topology{}))
+			check(engine.Of(m).Topology.ApplyTopology(ctx, mesh.Topology{}))
 			runEndpoints(t, env)
 			serve(t, env)
 			for e := range want {
@@ -214,9 +216,9 @@ func TestUpgradeOfEndpointsCanBeInterruptedAndRepeated(t *testing.T) {
 		defer interrupt()
 		_, err := e.env.NC.Subscribe(subject, func(*nats.Msg) { interrupt() })
 		e.check(err)
-		t.Logf("interrupted at %s: %v", subject, e.m.ApplyTopology(ctx, mesh.Topology{}))
+		t.Logf("interrupted at %s: %v", subject, engine.Of(e.m).Topology.ApplyTopology(ctx, mesh.Topology{}))
 	}
-	e.check(e.m.ApplyTopology(t.Context(), mesh.Topology{}))
+	e.check(engine.Of(e.m).Topology.ApplyTopology(t.Context(), mesh.Topology{}))
 	e.forgetVersion()
 	if got := e.upgradeAndAwait(ids); !slices.Equal(got, ids) {
 		t.Errorf("got %v, want %v", got, ids)
@@ -231,7 +233,7 @@ func TestUpgradeThatFailsAlsoFailsAChangeOfStreams(t *testing.T) {
 	t.Parallel()
 	e := newTapEndpoint(t, 0)
 	e.check(kv.Open(e.m.JetStream(), e.m.Names.FloorsBucket()).Set(t.Context(), floors.Queue.Key(e.Subscription), "not a queue"))
-	if _, err := e.m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 50}, nil); err == nil || !strings.Contains(err.Error(), e.Id) {
+	if _, err := engine.Of(e.m).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 50}, nil); err == nil || !strings.Contains(err.Error(), e.Id) {
 		t.Errorf("got error %v, want one that names the endpoint", err)
 	}
 }

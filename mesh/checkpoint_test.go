@@ -13,10 +13,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
-func (e *env) putCheckpoint(durable string, f mesh.Checkpoint) {
+func (e *env) putCheckpoint(durable string, f meshtype.Checkpoint) {
 	e.t.Helper()
 	data, err := json.Marshal(f)
 	if err != nil {
@@ -53,7 +55,7 @@ func TestFloorIsCheckpointedWhileRunningAndAtTheEnd(t *testing.T) {
 	p := e.handleOn(e.mesh(often), orders(nothing))
 	e.awaitCheckpoint("own_orders", e.publish(e.event("orders")))
 	f := e.checkpoint("own_orders")
-	if f.Subscription != "orders" || f.Kind != mesh.KindOwner || fmt.Sprint(f.Consumers) != "[orders]" ||
+	if f.Subscription != "orders" || f.Kind != meshtype.KindOwner || fmt.Sprint(f.Consumers) != "[orders]" ||
 		!f.StreamCreated.Equal(e.stream().CachedInfo().Created) || f.At.IsZero() {
 		t.Errorf("checkpoint %+v", f)
 	}
@@ -122,7 +124,7 @@ func TestDurableInAnotherStreamBeginsAtItsStart(t *testing.T) {
 	if err := e.js.DeleteStream(t.Context(), e.EventsStream()); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(e.mesh(mesh.Config{})).Topology.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	ev := e.event("orders")
@@ -142,30 +144,30 @@ func TestDurableOutOfPlaceIsPutRight(t *testing.T) {
 			c.OptStartSeq = seq
 		}
 	}
-	hour := func(hours int) func(*mesh.Checkpoint) {
-		return func(f *mesh.Checkpoint) {
+	hour := func(hours int) func(*meshtype.Checkpoint) {
+		return func(f *meshtype.Checkpoint) {
 			f.Seq = 4
 			f.At = f.At.Add(time.Duration(hours) * time.Hour)
 		}
 	}
-	same := func(*mesh.Checkpoint) {}
+	same := func(*meshtype.Checkpoint) {}
 	for name, c := range map[string]struct {
 		durable    func(*config) // as the server has it
-		checkpoint func(*mesh.Checkpoint)
+		checkpoint func(*meshtype.Checkpoint)
 		runs       []int // which of the events 1 to 6 run, 4 of which had been answered
 	}{
 		"well":                                        {at(5), same, []int{5, 6}},
 		"set back to the start":                       {at(1), same, []int{5, 6}},
-		"set back a little, delivered again":          {at(5), func(f *mesh.Checkpoint) { f.Seq = 3 }, []int{5, 6}},
+		"set back a little, delivered again":          {at(5), func(f *meshtype.Checkpoint) { f.Seq = 3 }, []int{5, 6}},
 		"beyond the end of the stream":                {at(100), same, []int{5, 6}},
-		"beyond the end, and so is the checkpoint":    {at(100), func(f *mesh.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
-		"beyond the end, without a checkpoint":        {at(100), func(f *mesh.Checkpoint) { *f = mesh.Checkpoint{} }, []int{1, 2, 3, 4, 5, 6}},
+		"beyond the end, and so is the checkpoint":    {at(100), func(f *meshtype.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
+		"beyond the end, without a checkpoint":        {at(100), func(f *meshtype.Checkpoint) { *f = meshtype.Checkpoint{} }, []int{1, 2, 3, 4, 5, 6}},
 		"the numbers were taken by other messages":    {at(5), hour(-1), []int{1, 2, 3, 4, 5, 6}},
 		"the numbers were taken, the durable is gone": {nil, hour(-1), []int{1, 2, 3, 4, 5, 6}},
 		"gone": {nil, same, []int{5, 6}},
-		"gone, and the checkpoint is beyond the end":    {nil, func(f *mesh.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
-		"gone, and the checkpoint is of another stream": {nil, func(f *mesh.Checkpoint) { f.StreamCreated = f.StreamCreated.Add(time.Millisecond) }, []int{1, 2, 3, 4, 5, 6}},
-		"gone, and the checkpoint knows others":         {nil, func(f *mesh.Checkpoint) { f.Consumers = []string{"stock"} }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint is beyond the end":    {nil, func(f *meshtype.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint is of another stream": {nil, func(f *meshtype.Checkpoint) { f.StreamCreated = f.StreamCreated.Add(time.Millisecond) }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint knows others":         {nil, func(f *meshtype.Checkpoint) { f.Consumers = []string{"stock"} }, []int{1, 2, 3, 4, 5, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -226,7 +228,7 @@ func TestOfTwoOwnersInOneInstantOneIsRefused(t *testing.T) {
 		for _, m := range meshes {
 			wg.Go(func() {
 				<-begin
-				if err := m.Run(ctx); err != nil {
+				if err := engine.Of(m).Run(ctx); err != nil {
 					refused <- err
 				}
 			})
@@ -238,7 +240,7 @@ func TestOfTwoOwnersInOneInstantOneIsRefused(t *testing.T) {
 			}
 		}
 		await(t, "the one's durable", func() bool {
-			list, err := e.mesh(mesh.Config{}).Durables(t.Context())
+			list, err := engine.Of(e.mesh(mesh.Config{})).Registry.Durables(t.Context())
 			return err == nil && len(list) == round+1
 		})
 		cancel()

@@ -19,8 +19,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -29,7 +30,7 @@ var smallCluster = mesh.Topology{Replicas: 3, MaxBytes: 64 << 20, MaxDeadBytes: 
 
 func TestReplicasOnASingleServerAreRefusedWithAdvice(t *testing.T) {
 	t.Parallel()
-	err := natsMesh(t, natsd.Config{}).ApplyTopology(t.Context(), mesh.Topology{Replicas: 3})
+	err := engine.Of(natsMesh(t, natsd.Config{})).Topology.ApplyTopology(t.Context(), mesh.Topology{Replicas: 3})
 	if err == nil || !strings.Contains(err.Error(), "3 replicas need a cluster of three servers") || !strings.Contains(err.Error(), "set replicas to 1") {
 		t.Errorf("got %v, want an error that asks for three servers or one replica", err)
 	}
@@ -71,21 +72,21 @@ func TestOnACluster(t *testing.T) {
 		await(t, "the third to say that it is alone", func() bool {
 			brief, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
-			err := hasty.ApplyTopology(brief, smallCluster)
+			err := engine.Of(hasty).Topology.ApplyTopology(brief, smallCluster)
 			if err == nil {
 				t.Fatal("streams were made on one server of three")
 			}
 			return strings.Contains(err.Error(), "the cluster has no leader")
 		})
 		patient := make(chan error, 1)
-		go func() { patient <- m.ApplyTopology(t.Context(), smallCluster) }()
+		go func() { patient <- engine.Of(m).Topology.ApplyTopology(t.Context(), smallCluster) }()
 		restart(t, n1)
 		restart(t, n2)
 		if err := <-patient; err != nil {
 			t.Fatal(err)
 		}
 		cluster.AwaitCurrent()
-		if err := m.VerifyTopology(t.Context(), smallCluster); err != nil {
+		if err := engine.Of(m).Topology.VerifyTopology(t.Context(), smallCluster); err != nil {
 			t.Error(err)
 		}
 		for name, c := range streamConfigs(t, m) {
@@ -103,7 +104,7 @@ func TestOnACluster(t *testing.T) {
 			err := m.JetStream().DeleteStream(t.Context(), m.Names.DeadStream())
 			return err == nil || errors.Is(err, jetstream.ErrStreamNotFound)
 		})
-		err := m.ApplyTopology(t.Context(), mesh.Topology{Replicas: 3, MaxDeadBytes: 1 << 40})
+		err := engine.Of(m).Topology.ApplyTopology(t.Context(), mesh.Topology{Replicas: 3, MaxDeadBytes: 1 << 40})
 		if got := differing(err); len(got) != 1 || !strings.Contains(got["?"], "raise max_file_store") {
 			t.Errorf("got %v, want one error that says to raise max_file_store", err)
 		}
@@ -130,8 +131,8 @@ func TestOnACluster(t *testing.T) {
 			var all sync.WaitGroup
 			for i := range errs {
 				all.Go(func() {
-					rec := &mesh.Record{EventID: id, Subscription: "orders", Consumer: "orders", EventType: ordered, Generation: round + 1, Reason: fmt.Sprint(i), UpdatedAt: time.Now()}
-					errs[i] = meshaccess.Engine(m).Ledger.Decide(ctx, rec, revision)
+					rec := &meshtype.Record{EventID: id, Subscription: "orders", Consumer: "orders", EventType: ordered, Generation: round + 1, Reason: fmt.Sprint(i), UpdatedAt: time.Now()}
+					errs[i] = engine.Of(m).Ledger.Decide(ctx, rec, revision)
 				})
 			}
 			all.Wait()
@@ -141,7 +142,7 @@ func TestOnACluster(t *testing.T) {
 					t.Errorf("round %d: %d won and %d ended with %v", round, won, i, err)
 				}
 			}
-			rec, next, err := m.Record(ctx, "orders", id)
+			rec, next, err := engine.Of(m).Ledger.Record(ctx, "orders", id)
 			if err != nil || rec == nil || rec.Reason != fmt.Sprint(won) || rec.Generation != round+1 {
 				t.Fatalf("round %d: record %+v, %v, want that of %d", round, rec, err, won)
 			}
@@ -169,7 +170,7 @@ func TestOnACluster(t *testing.T) {
 		var all []ledger.Decision
 		await(t, "all decisions to be listed", func() bool { // once the cluster has settled
 			var err error
-			all, err = meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
+			all, err = engine.Of(m).Ledger.OpenDecisions(t.Context())
 			return err == nil && len(all) >= decisions
 		})
 		for _, durable := range []string{"own_mm", "own_zz"} {
@@ -182,8 +183,8 @@ func TestOnACluster(t *testing.T) {
 			m := meshOf(t)
 			looking.Go(func() {
 				for !stop.Load() {
-					owners, err := m.Owners(t.Context())
-					gap := (*mesh.UnansweredError)(nil)
+					owners, err := engine.Of(m).Registry.Owners(t.Context())
+					gap := (*meshtype.UnansweredError)(nil)
 					switch {
 					case err == nil && !maps.Equal(owners, want):
 						t.Errorf("owners %v without an error", owners)
@@ -199,7 +200,7 @@ func TestOnACluster(t *testing.T) {
 			})
 			looking.Go(func() {
 				for !stop.Load() {
-					switch got, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); {
+					switch got, err := engine.Of(m).Ledger.OpenDecisions(t.Context()); {
 					case err != nil:
 						interrupted.Add(1)
 					case len(got) != len(all):
@@ -218,7 +219,7 @@ func TestOnACluster(t *testing.T) {
 		cluster.AwaitCurrent()
 		now := whole.Load()
 		await(t, "whole lists again", func() bool {
-			owners, err := m.Owners(t.Context())
+			owners, err := engine.Of(m).Registry.Owners(t.Context())
 			return whole.Load() > now && err == nil && maps.Equal(owners, want)
 		})
 		stop.Store(true)

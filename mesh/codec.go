@@ -55,6 +55,9 @@ var Raw = NewCodec("application/octet-stream",
 	func(data *[]byte) ([]byte, error) { return *data, nil },
 	func(payload []byte, into *[]byte) error { *into = payload; return nil })
 
+// ContentType returns the content type of the payloads that the codec writes.
+func (c *Codec) ContentType() string { return c.contentType }
+
 // checkCodec returns an error if the topic's codec is invalid or cannot take a T.
 func (t Topic[T]) checkCodec() error {
 	c := t.Codec

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
@@ -56,13 +57,13 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 	}
 	var got map[string]float64
 	await(t, "the outcomes", func() bool {
-		got = promtest.Gather(t, p.Collector())
+		got = promtest.Gather(t, engine.Of(p.Mesh).Collector())
 		return got[outcome(ordered, "succeeded")] == 4 && got[outcome(ordered, "dead")] == 1 && got[outcome(mesh.AnyType, "succeeded")] == 1 &&
 			got[`jetmesh_subscription_ack_pending_messages{subscription="orders"}`] == 1 && got[`jetmesh_handlers_running{subscription="orders"}`] == 1 &&
 			got[`jetmesh_dead_letter_depth{subscription="orders"}`] == 1 && got[`jetmesh_dead_letter_oldest_age_seconds{subscription="orders"}`] > 0
 	})
 	// A scrape is no snapshot: it may have read a counter before what it has awaited.
-	promtest.Await(t, p.Collector(), map[string]float64{
+	promtest.Await(t, engine.Of(p.Mesh).Collector(), map[string]float64{
 		outcome(ordered, "failed"):      1,
 		outcome(ordered, "uncounted"):   0,
 		outcome(mesh.AnyType, "failed"): 0,
@@ -82,7 +83,7 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 	if _, there := got[`jetmesh_ordered_lease_held{subscription="orders"}`]; there {
 		t.Error("a lease of a subscription that is not ordered")
 	}
-	problems, err := testutil.CollectAndLint(p.Collector())
+	problems, err := testutil.CollectAndLint(engine.Of(p.Mesh).Collector())
 	if err != nil || len(problems) > 0 {
 		t.Errorf("lint: %v, %v", problems, err)
 	}
@@ -104,7 +105,7 @@ func TestMetricsTellLag(t *testing.T) {
 		e.publish(e.event("orders"))
 	}
 	await(t, "the lag", func() bool {
-		got := promtest.Gather(t, p.Collector())
+		got := promtest.Gather(t, engine.Of(p.Mesh).Collector())
 		return got[`jetmesh_handlers_running{subscription="orders"}`] == 1 &&
 			got[`jetmesh_subscription_pending_messages{subscription="orders"}`]+got[`jetmesh_subscription_ack_pending_messages{subscription="orders"}`] == 20
 	})
@@ -132,17 +133,17 @@ func TestEventsMakeNoSeries(t *testing.T) {
 		if done := i + 1; done%500 == 0 { // the client refuses to wait for too many, and handling them all takes long under load
 			receive(t, "what was published to be stored", e.js.PublishAsyncComplete())
 			await(t, fmt.Sprintf("%d types to be handled", done), func() bool {
-				got := promtest.Gather(t, p.Collector())
+				got := promtest.Gather(t, engine.Of(p.Mesh).Collector())
 				return got[`jetmesh_handler_outcomes_total{event_type="*",outcome="succeeded",subscription="mails"}`] >= float64(done-done/100) &&
 					got[`jetmesh_handler_outcomes_total{event_type="(none)",outcome="failed",subscription="orders"}`] >= float64(done/100)
 			})
 			if before == 0 {
-				before = testutil.CollectAndCount(p.Collector())
+				before = testutil.CollectAndCount(engine.Of(p.Mesh).Collector())
 			}
 		}
 	}
 	// Of each of the two subscriptions, the lag and the dead letters may have been missing before.
-	if after := testutil.CollectAndCount(p.Collector()); after > before+2*4 {
+	if after := testutil.CollectAndCount(engine.Of(p.Mesh).Collector()); after > before+2*4 {
 		t.Errorf("%d series, before %d", after, before)
 	}
 }
@@ -154,9 +155,9 @@ func TestScrapeGoesWithoutAServerThatIsAway(t *testing.T) {
 	p := e.handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	e.publish(e.event("orders"))
 	const handled = `jetmesh_handler_outcomes_total{event_type="order.created",outcome="succeeded",subscription="orders"}`
-	promtest.Await(t, p.Collector(), map[string]float64{handled: 1})
+	promtest.Await(t, engine.Of(p.Mesh).Collector(), map[string]float64{handled: 1})
 	// The slot is freed after the outcome is counted.
-	promtest.Await(t, p.Collector(), map[string]float64{`jetmesh_handlers_running{subscription="orders"}`: 0})
+	promtest.Await(t, engine.Of(p.Mesh).Collector(), map[string]float64{`jetmesh_handlers_running{subscription="orders"}`: 0})
 	for _, c := range []struct {
 		name      string
 		away, end func() error
@@ -168,7 +169,7 @@ func TestScrapeGoesWithoutAServerThatIsAway(t *testing.T) {
 			t.Fatal(err)
 		}
 		done := make(chan map[string]float64, 1)
-		go func() { done <- promtest.Gather(t, p.Collector()) }()
+		go func() { done <- promtest.Gather(t, engine.Of(p.Mesh).Collector()) }()
 		got := receive(t, "a scrape while the server is "+c.name, done)
 		promtest.Check(t, got, map[string]float64{handled: 1, "jetmesh_mesh_up": 0, `jetmesh_handlers_running{subscription="orders"}`: 0})
 		if _, there := got[`jetmesh_subscription_pending_messages{subscription="orders"}`]; there {
@@ -177,7 +178,7 @@ func TestScrapeGoesWithoutAServerThatIsAway(t *testing.T) {
 		if err := c.end(); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the server to be back", func() bool { return promtest.Gather(t, p.Collector())["jetmesh_mesh_up"] == 1 })
+		await(t, "the server to be back", func() bool { return promtest.Gather(t, engine.Of(p.Mesh).Collector())["jetmesh_mesh_up"] == 1 })
 	}
 }
 
@@ -198,7 +199,7 @@ func TestDeadLettersThatMayNotBeReadAreCounted(t *testing.T) {
 	}
 	// A scrape goes without what a slow server tells too late, and its collector remembers that.
 	await(t, "three dead letters in two scrapes of one collector", func() bool {
-		c := p.Collector()
+		c := engine.Of(p.Mesh).Collector()
 		for range 2 {
 			got := promtest.Gather(t, c)
 			if got[`jetmesh_dead_letter_depth{subscription="orders"}`] != 3 || got["jetmesh_mesh_up"] != 1 {
@@ -222,7 +223,7 @@ func TestThousandEventTypesMakeFewSeries(t *testing.T) {
 	}
 	p := e.handle(subs...)
 	e.publish(e.event("orders"))
-	got := promtest.Await(t, p.Collector(), map[string]float64{
+	got := promtest.Await(t, engine.Of(p.Mesh).Collector(), map[string]float64{
 		`jetmesh_handler_outcomes_total{event_type="(all)",outcome="succeeded",subscription="orders"}`: 1,
 		`jetmesh_handler_outcomes_total{event_type="b",outcome="succeeded",subscription="mails"}`:      0,
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -77,7 +78,7 @@ func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
 					t.Errorf("outcome %+v", success)
 				}
 				e.awaitSettled("orders", seq)
-				if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount != c.retryCount {
+				if r := e.record("orders", ev.ID); r.Status != meshtype.RecordDispatched || r.RetryCount != c.retryCount {
 					t.Errorf("record %+v", r)
 				}
 				if len(started)+len(startedAgain) > 0 {

@@ -1,23 +1,18 @@
 package mesh
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
-	"jetmesh/internal/retry"
 )
 
 // Connect opens a NATS connection for a mesh. It reconnects forever, waits for a server that is not up yet, and has no
@@ -43,37 +38,6 @@ func isRoleUser(user string) bool {
 	return bounds.Only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(Roles(), RoleReceiver), func(r Role) bool {
 		return user == string(r) || strings.HasSuffix(user, "-"+string(r))
 	})
-}
-
-// KeepConnected opens a connection with connect, which usually calls [Connect], and passes it to run. If the connection
-// is closed permanently, as a server does after a protocol error, KeepConnected opens another and calls run again. It
-// closes every connection that it opens.
-//
-// It returns nil when ctx ends, the error of the first connect, or the result of run if the connection is still open.
-// After a reconnect it also retries run while streams are missing or NATS is unreachable.
-func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run func(context.Context, *nats.Conn) error) error {
-	const minDelay, maxDelay = 100 * time.Millisecond, 10 * time.Second
-	first := true
-	for b := retry.Start(minDelay, maxDelay); ctx.Err() == nil; b.Wait(ctx) {
-		nc, err := connect()
-		if err != nil && first {
-			return err
-		}
-		if err == nil {
-			err = run(ctx, nc)
-			closed := nc.IsClosed() || errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, jetstream.ErrConnectionClosed)
-			nc.Close()
-			if !closed && ctx.Err() == nil {
-				if topology, ok := errors.AsType[*TopologyError](err); first || !(ok && topology.Missing || bus.Unreachable(err)) {
-					return err
-				}
-				natsconn.Logger(nc).Warn().Err(err).Msg("cannot resume on a new NATS connection, retrying")
-			}
-		}
-		first = false
-		b.ResetAfter(maxDelay)
-	}
-	return nil
 }
 
 // KeyFrom returns an option for [Connect] that authenticates user with an nkey from dir, a folder written by `jetmesh

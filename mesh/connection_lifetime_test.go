@@ -9,17 +9,18 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
 func TestFollowersReturnWhenTheConnectionIsClosed(t *testing.T) {
 	t.Parallel()
 	m := start(t).mesh(mesh.Config{})
-	view, read := mesh.NewView(m), make(chan struct{}, 1)
+	view, read := engine.NewView(m), make(chan struct{}, 1)
 	ended := make(chan error, 2)
 	go func() { ended <- view.Run(t.Context()) }()
 	go func() {
-		ended <- mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Watch(t.Context(), ">", func() { read <- struct{}{} })
+		ended <- engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Watch(t.Context(), ">", func() { read <- struct{}{} })
 	}()
 	await(t, "the view to be fresh", func() bool { return !view.Freshness().Stale })
 	receive(t, "the bucket to be read", read)
@@ -34,8 +35,8 @@ func TestFollowersReturnWhenTheConnectionIsClosed(t *testing.T) {
 func TestAtEndIsCalledAfterAnInvalidSetting(t *testing.T) {
 	t.Parallel()
 	ended := 0
-	valid := orders(func(context.Context, mesh.Delivery[[]byte]) error { return nil }).AtEnd(func() { ended++ })
-	invalid := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), nil).AtEnd(func() { ended++ })
+	valid := engine.AtEnd(orders(func(context.Context, mesh.Delivery[[]byte]) error { return nil }), func() { ended++ })
+	invalid := engine.AtEnd(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), nil), func() { ended++ })
 	if err := start(t).runError(valid, invalid); ended != 2 {
 		t.Errorf("%d of 2 functions were called after: %v", ended, err)
 	}
@@ -46,7 +47,7 @@ func TestKeepConnectedWaitsForLostStreams(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	runs := 0
-	err := mesh.KeepConnected(t.Context(), func() (*nats.Conn, error) { return e.connect() }, func(ctx context.Context, nc *nats.Conn) error {
+	err := engine.KeepConnected(t.Context(), func() (*nats.Conn, error) { return e.connect() }, func(ctx context.Context, nc *nats.Conn) error {
 		m, err := mesh.New(nc, mesh.Config{Logger: testLog})
 		if err != nil {
 			return err
@@ -57,9 +58,9 @@ func TestKeepConnectedWaitsForLostStreams(t *testing.T) {
 			defer nc.Close()
 			return e.js.DeleteStream(ctx, e.Names.EventsStream())
 		case 2:
-			return m.EnsureTopology(ctx)
+			return engine.Of(m).Topology.EnsureTopology(ctx)
 		}
-		return m.ApplyTopology(ctx, small)
+		return engine.Of(m).Topology.ApplyTopology(ctx, small)
 	})
 	if err != nil || runs != 3 {
 		t.Errorf("it returned after %d runs: %v", runs, err)
@@ -75,7 +76,7 @@ func TestEnsureTopologyIgnoresSizesWhileItCreatesStreams(t *testing.T) {
 	}
 	other := small
 	other.MaxBytes /= 2
-	if err := e.mesh(mesh.Config{Topology: other, CreateStreams: true}).EnsureTopology(t.Context()); err != nil {
+	if err := engine.Of(e.mesh(mesh.Config{Topology: other, CreateStreams: true})).Topology.EnsureTopology(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"testing"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -26,17 +28,17 @@ func TestSweepKeepsDeadLettersThatStillNeedAnOperator(t *testing.T) {
 		name, subscription, source, status string
 		generation, left                   int
 	}{
-		{"settled before it failed again", "orders", e.source, mesh.RecordSkipped, 1, 1},
-		{"settled at another subscription", "audit", e.source, mesh.RecordDispatched, 3, 1},
-		{"of another outbox", "orders", "other", mesh.RecordDispatched, 3, 1},
-		{"replay under way", "orders", e.source, mesh.RecordReplaying, 3, 1},
-		{"settled", "orders", e.source, mesh.RecordDispatched, 3, 0},
+		{"settled before it failed again", "orders", e.source, meshtype.RecordSkipped, 1, 1},
+		{"settled at another subscription", "audit", e.source, meshtype.RecordDispatched, 3, 1},
+		{"of another outbox", "orders", "other", meshtype.RecordDispatched, 3, 1},
+		{"replay under way", "orders", e.source, meshtype.RecordReplaying, 3, 1},
+		{"settled", "orders", e.source, meshtype.RecordDispatched, 3, 0},
 	} {
-		e.putRecord(mesh.Record{EventID: ev.ID, Subscription: c.subscription, Source: c.source, Status: c.status, Generation: c.generation})
+		e.putRecord(meshtype.Record{EventID: ev.ID, Subscription: c.subscription, Source: c.source, Status: c.status, Generation: c.generation})
 		if err := sweeper.Sweep(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if depths, err := p.DeadLetterDepths(t.Context()); err != nil || int(depths["orders"]) != c.left {
+		if depths, err := engine.Of(p.Mesh).DeadLetters.DeadLetterDepths(t.Context()); err != nil || int(depths["orders"]) != c.left {
 			t.Fatalf("%s: DeadLetterDepths = %v, %v; want %d for orders", c.name, depths, err, c.left)
 		}
 	}
@@ -72,15 +74,15 @@ func TestSweepFollowsRenamesAndMovesAndIsCheapAtRest(t *testing.T) {
 	}
 	want := map[string]uint64{"shop": 1, "log": 1, "trail": 1, "webhook": 1}
 	for _, c := range []struct{ subscription, eventType, status, gone string }{
-		{"trail", ev.Type, mesh.RecordFailed, ""},
-		{"billing", "an illegal type", mesh.RecordSkipped, ""},
-		{"billing", ev.Type, mesh.RecordDispatched, "shop"},
-		{"audit", ev.Type, mesh.RecordDispatched, "log"},
+		{"trail", ev.Type, meshtype.RecordFailed, ""},
+		{"billing", "an illegal type", meshtype.RecordSkipped, ""},
+		{"billing", ev.Type, meshtype.RecordDispatched, "shop"},
+		{"audit", ev.Type, meshtype.RecordDispatched, "log"},
 	} {
-		e.putRecord(mesh.Record{EventID: ev.ID, Subscription: c.subscription, Source: e.source, Consumer: "orders", EventType: c.eventType, Status: c.status, Generation: 1})
+		e.putRecord(meshtype.Record{EventID: ev.ID, Subscription: c.subscription, Source: e.source, Consumer: "orders", EventType: c.eventType, Status: c.status, Generation: 1})
 		sweep()
 		delete(want, c.gone)
-		if got, err := m.DeadLetterDepths(t.Context()); err != nil || !maps.Equal(got, want) {
+		if got, err := engine.Of(m).DeadLetters.DeadLetterDepths(t.Context()); err != nil || !maps.Equal(got, want) {
 			t.Errorf("%s at %s: left %v, want %v: %v", c.status, c.subscription, got, want, err)
 		}
 	}

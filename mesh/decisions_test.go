@@ -9,8 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -24,11 +25,11 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 	list := make([]ledger.Recorded, n)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("event-%d", i)
-		list[i].Record = &mesh.Record{EventID: ids[i], Subscription: "orders", Consumer: "orders", Generation: 1, Status: mesh.RecordReplaying}
+		list[i].Record = &meshtype.Record{EventID: ids[i], Subscription: "orders", Consumer: "orders", Generation: 1, Status: meshtype.RecordReplaying}
 	}
 	decide := func(list []ledger.Recorded, conflict func(i int) bool) {
 		t.Helper()
-		opened, errs := meshaccess.Engine(m).Ledger.DecideMany(t.Context(), list, false)
+		opened, errs := engine.Of(m).Ledger.DecideMany(t.Context(), list, false)
 		if len(opened) != 2 {
 			t.Errorf("%d messages of decisions", len(opened))
 		}
@@ -43,13 +44,13 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 
 	gone := n - 1
 	e.store(&nats.Msg{Subject: e.recordSubject("orders", ids[gone]), Header: nats.Header{"KV-Operation": {"DEL"}}})
-	read, err := meshaccess.Engine(m).Ledger.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
+	read, err := engine.Of(m).Ledger.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
 	if err != nil || read[0].Record != nil || read[0].Revision != 0 {
 		t.Fatalf("got %+v, %v; want no record and revision 0", read[0], err)
 	}
 	read = read[1:]
 	for i, id := range ids {
-		rec, revision, err := m.Record(t.Context(), "orders", id)
+		rec, revision, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
 		if err != nil || revision == 0 || read[i].Revision != revision || (rec == nil) != (i == gone) || (read[i].Record == nil) != (rec == nil) {
 			t.Fatalf("record %d: %+v, not %+v of revision %d; %v", i, read[i], rec, revision, err)
 		}

@@ -1,6 +1,6 @@
 package mesh
 
-import "jetmesh/internal/engine/defaults"
+import "jetmesh/internal/message/bounds"
 
 // Defaults holds what all parts of a program share. A command executor has those of its mesh. Give the same value to
 // saga.Config and outboxtest.Config.
@@ -11,4 +11,4 @@ type Defaults struct {
 }
 
 // Off turns a RetryFor or an AwaitHandler off, since zero means the default.
-const Off = defaults.Off
+const Off = bounds.Off

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -14,7 +15,7 @@ func TestGetOfADocumentIsOneRequest(t *testing.T) {
 	m := start(t).mesh(mesh.Config{})
 	get := func() {
 		t.Helper()
-		if _, _, _, err := (mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}).Get(t.Context(), "key"); err != nil {
+		if _, _, _, err := (engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}).Get(t.Context(), "key"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -31,7 +32,7 @@ func TestGetOfADocumentIsOneRequest(t *testing.T) {
 func TestDocumentsTTLWithoutAUnitIsRefused(t *testing.T) {
 	t.Parallel()
 	m := start(t).mesh(mesh.Config{})
-	_, err := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Put(t.Context(), "key", []byte("1"), 0, 3600)
+	_, err := engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Put(t.Context(), "key", []byte("1"), 0, 3600)
 	if !errors.As(err, new(*mesh.FieldError)) {
 		t.Errorf("got %v, want a FieldError", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -40,7 +41,7 @@ func TestDurableFollowsALimitThatComesAndGoes(t *testing.T) {
 			p := e.handle(orders(succeed))
 			e.awaitSettled("orders", e.publish(e.event("orders")))
 			before := e.durable("orders").Config.MaxAckPending
-			_, err := p.ChangeStreams(t.Context(), mesh.Topology{}, nil)
+			_, err := engine.Of(p.Mesh).Topology.ChangeStreams(t.Context(), mesh.Topology{}, nil)
 			if changed := e.durable("orders").Config.MaxAckPending; err != nil || before != step.before || changed != step.changed || h.count() != 1 {
 				t.Errorf("max_ack_pending is %d, then %d; %d events handled; error %v", before, changed, h.count(), err)
 			}
@@ -54,7 +55,7 @@ func TestReplicasAreChangedAndNewStreamsInheritThem(t *testing.T) {
 	e := on(t, small, func(opts ...nats.Option) (*nats.Conn, error) { return mesh.Connect(cluster.URL(), opts...) })
 	m := e.mesh(mesh.Config{})
 	seq := e.publish(e.event("orders"))
-	if _, err := m.ChangeStreams(t.Context(), mesh.Topology{Replicas: 3}, nil); err != nil {
+	if _, err := engine.Of(m).Topology.ChangeStreams(t.Context(), mesh.Topology{Replicas: 3}, nil); err != nil {
 		t.Fatal(err)
 	}
 	cluster.AwaitCurrent()
@@ -62,7 +63,7 @@ func TestReplicasAreChangedAndNewStreamsInheritThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, topology := range []mesh.Topology{small, {Replicas: 3}} { // the first creates, the second compares
-		if err := m.ApplyTopology(t.Context(), topology); err != nil {
+		if err := engine.Of(m).Topology.ApplyTopology(t.Context(), topology); err != nil {
 			t.Fatal(err)
 		}
 	}

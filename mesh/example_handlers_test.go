@@ -9,8 +9,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/mesh"
+	"jetmesh/outbox/service"
 )
 
 // A subscriber without a database. The example of outbox.Client.Publish shows the publisher's side.
@@ -28,7 +30,7 @@ func ExampleHandle() {
 		return nil
 	}))
 	relayOrder(m, `{"cents": 1200}`) // the subscriber's copy
-	if err := m.Run(ctx); err != nil {
+	if err := service.HandlersOf(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Output: receipt for O-1 over 1200
@@ -44,10 +46,10 @@ func ExampleTap() {
 		fmt.Println("analytics saw", d.Type)
 		return nil
 	}))
-	if err := m.Place(context.Background(), tap); err != nil { // a service calls Handle and Run instead
+	if err := service.HandlersOf(m).Place(context.Background(), tap); err != nil { // a service calls Handle and Run instead
 		log.Fatal(err)
 	}
-	s, err := m.Subscription(context.Background(), "analytics")
+	s, err := engine.Of(m).Registry.Subscription(context.Background(), "analytics")
 	fmt.Println(s.Consumers, err)
 	// Output: [analytics-on-mail] <nil>
 }
@@ -64,10 +66,10 @@ func ExamplePermanent() {
 		return mesh.Permanent(errors.New("the order has no address"))
 	}))
 	relayOrder(m, `{}`)
-	if err := m.Run(ctx); err != nil {
+	if err := service.HandlersOf(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(m.DeadLetterDepths(context.Background()))
+	fmt.Println(engine.Of(m).DeadLetters.DeadLetterDepths(context.Background()))
 	// Output: map[mail:1] <nil>
 }
 
@@ -87,7 +89,7 @@ func ExampleRetryAfter() {
 		return nil
 	}))
 	relayOrder(m, `{}`)
-	if err := m.Run(ctx); err != nil {
+	if err := service.HandlersOf(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Output: sent at attempt 2

@@ -7,9 +7,11 @@ import (
 	"log"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
+	"jetmesh/outbox/service"
 )
 
 // The subscriber mail handles the topic order.placed. Its first attempt fails, so the event is retried.
@@ -34,7 +36,7 @@ func Example() {
 	defer stop()
 	m.Handle(mail)
 	relayOrder(m, `{"cents": 1200}`)
-	if err := m.Run(ctx); err != nil {
+	if err := service.HandlersOf(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Output:
@@ -57,7 +59,7 @@ func ExampleNew() {
 	}
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
-	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil { // as `jetmesh topology apply` does
+	if err := engine.Of(m).Topology.ApplyTopology(ctx, mesh.Topology{}); err != nil { // as `jetmesh topology apply` does
 		log.Fatal(err)
 	}
 
@@ -69,7 +71,7 @@ func ExampleNew() {
 		return nil
 	}))
 	relayOrder(m, `{"cents": 1200}`)
-	if err := m.Run(ctx); err != nil {
+	if err := service.HandlersOf(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Output: receipt for O-1 over 1200

@@ -1,12 +1,6 @@
 package mesh
 
-import (
-	"context"
-
-	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/consume"
-	"jetmesh/internal/engine/sibling"
-)
+import "context"
 
 // OnExhausted returns s with a function that runs at least once when an event finally fails. s is made with [Handle] or
 // [HandleBatch]. For a transactional handler, use outbox.OnExhausted.
@@ -24,44 +18,24 @@ import (
 //
 // fn has the Timeout, Backoff, Limit and [Middleware] of the handler. Its runs are in the event's delivery log.
 func OnExhausted(s Subscription, fn func(ctx context.Context, d Delivery[[]byte], cause error) error) Subscription {
-	if len(s.databases) > 0 {
-		return s.Invalid(check.Errorf("onExhausted", "of subscriber %s needs a transaction, as its handler has: use outbox.OnExhausted", s.Name))
+	switch {
+	case fn == nil:
+		return s.Invalid(fieldErrorf("onExhausted", "of subscriber %s is nil: give it a function", s.Name))
+	case s.Binding.OnExhausted != nil:
+		return s.Invalid(fieldErrorf("onExhausted", "of subscriber %s is set twice for one handler: remove one", s.Name))
 	}
-	if fn == nil {
-		return s.withOnExhausted(nil)
-	}
-	return s.withOnExhausted(func(ctx context.Context, d Delivery[[]byte]) error {
-		call := sibling.LastCallOf(ctx)
-		return call.Take(fn(ctx, d, call.Cause))
-	})
+	s.Binding.OnExhausted = fn
+	return s
 }
 
 // Handled is the result with which the function of [OnExhausted] says that it has dealt with the event. The event then
 // counts as handled, raises no alert, and cannot be replayed. The delivery log keeps the reason. A transactional function
 // commits. From a handler, Handled is an ordinary error.
-func Handled(reason string) error { return sibling.DealtWith(reason) }
+func Handled(reason string) error { return HandledError(reason) }
 
-func (s Subscription) withOnExhausted(fn Handler) Subscription {
-	switch {
-	case fn == nil:
-		return s.Invalid(check.Errorf("onExhausted", "of subscriber %s is nil: give it a function", s.Name))
-	case len(s.routes) == 0 || s.builtIn:
-		return s.Invalid(check.Errorf("onExhausted", "of subscriber %.80q needs a handler of yours: give it the result of Handle or HandleBatch", s.Name))
-	case s.onExhausted != nil:
-		return s.Invalid(check.Errorf("onExhausted", "of subscriber %s is set twice for one handler: remove one", s.Name))
-	}
-	s.onExhausted = map[consume.Route]Handler{}
-	for r := range s.routes {
-		s.onExhausted[r] = fn
-	}
-	return s
-}
+// HandledError is the result of [Handled]. Its text is seen only if it counts as a failure.
+type HandledError string
 
-func (s *merged) addOnExhausted(other Subscription) {
-	for r, fn := range other.onExhausted {
-		if s.OnExhausted == nil {
-			s.OnExhausted = map[consume.Route]consume.Handler{}
-		}
-		s.OnExhausted[r] = fn.adapt(Payloads{})
-	}
+func (reason HandledError) Error() string {
+	return "mesh.Handled counts only as the sole result of OnExhausted; a handler returns nil: " + string(reason)
 }

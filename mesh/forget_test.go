@@ -7,7 +7,8 @@ import (
 	"errors"
 	"testing"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -24,25 +25,25 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 	}
 	p.stop()
 	m := e.mesh(mesh.Config{})
-	rec, revision, err := m.Record(t.Context(), "orders", events[0].ID)
+	rec, revision, err := engine.Of(m).Ledger.Record(t.Context(), "orders", events[0].ID)
 	if err != nil {
 		t.Fatal(err)
 	}
 	rec.Generation = 1
-	rec.Status = mesh.RecordSkipped
-	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
+	rec.Status = meshtype.RecordSkipped
+	if err := engine.Of(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.RenameSubscription(t.Context(), "orders", "sales", false); err != nil {
+	if err := engine.Of(m).Registry.RenameSubscription(t.Context(), "orders", "sales", false); err != nil {
 		t.Fatal(err)
 	}
-	view := mesh.NewView(m)
+	view := engine.NewView(m)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); view.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-ended })
 	known := func() (n int) {
-		groups, fresh := view.GroupsBeside(mesh.RecordFilter{}, []string{""})
+		groups, fresh := view.GroupsBeside(meshtype.RecordFilter{}, []string{""})
 		for _, g := range groups {
 			n += g.Total
 		}
@@ -55,19 +56,19 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 
 	for i, c := range []struct {
 		name      string
-		o         mesh.RemoveOptions
-		want      mesh.Ended
+		o         meshtype.RemoveOptions
+		want      meshtype.Ended
 		err       error
 		left      int // failures in the view
 		inBuckets int // records and decisions
 	}{
-		{"orders", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, nil, 3, 4}, // the old name
-		{"sales", mesh.RemoveOptions{Forget: true}, mesh.Ended{Records: 2, DeadLetters: 2}, nil, 1, 1},
-		{"sales", mesh.RemoveOptions{Forget: true}, mesh.Ended{}, mesh.ErrNoSubscription, 1, 1},
-		{"mail", mesh.RemoveOptions{}, mesh.Ended{}, nil, 1, 1},
-		{"mail", mesh.RemoveOptions{Forget: true}, mesh.Ended{Records: 1, DeadLetters: 1}, nil, 0, 0},
+		{"orders", meshtype.RemoveOptions{Forget: true}, meshtype.Ended{}, nil, 3, 4}, // the old name
+		{"sales", meshtype.RemoveOptions{Forget: true}, meshtype.Ended{Records: 2, DeadLetters: 2}, nil, 1, 1},
+		{"sales", meshtype.RemoveOptions{Forget: true}, meshtype.Ended{}, mesh.ErrNoSubscription, 1, 1},
+		{"mail", meshtype.RemoveOptions{}, meshtype.Ended{}, nil, 1, 1},
+		{"mail", meshtype.RemoveOptions{Forget: true}, meshtype.Ended{Records: 1, DeadLetters: 1}, nil, 0, 0},
 	} {
-		done, err := m.EndSubscription(t.Context(), c.name, c.o)
+		done, err := engine.Of(m).Registry.EndSubscription(t.Context(), c.name, c.o)
 		if done != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%d: %+v, %v, want %+v", i, done, err, c.want)
 		}
@@ -88,8 +89,8 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 		}
 	}
 	// What a process wrote after all that.
-	e.putRecord(mesh.Record{EventID: events[0].ID, Subscription: "sales", Status: mesh.RecordFailed})
-	if done, err := m.EndSubscription(t.Context(), "sales", mesh.RemoveOptions{Forget: true}); done.Records != 1 || err != nil {
+	e.putRecord(meshtype.Record{EventID: events[0].ID, Subscription: "sales", Status: meshtype.RecordFailed})
+	if done, err := engine.Of(m).Registry.EndSubscription(t.Context(), "sales", meshtype.RemoveOptions{Forget: true}); done.Records != 1 || err != nil {
 		t.Errorf("what came late: %+v, %v", done, err)
 	}
 	if n := len(e.deadLetters()); n != 0 {

@@ -1,11 +1,6 @@
 package mesh
 
-import (
-	"time"
-
-	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/consume"
-)
+import "time"
 
 // From is where a subscriber starts: [FromOldest], [FromNow] or [FromTime]. There is no default, and the zero value is
 // invalid. It applies only when the consumer first subscribes to a type.
@@ -33,14 +28,18 @@ var (
 // FromTime starts with the events that committed at or after t.
 func FromTime(t time.Time) From { return From{fromTime, t.UTC()} }
 
-func (f From) check(r consume.Route) error {
+// Time returns the time that was given to [FromTime]. The other starts have the zero time.
+func (f From) Time() time.Time { return f.at }
+
+// Validate checks the start of a consumer in an event type.
+func (f From) Validate(consumer, eventType string) error {
 	switch year := f.at.Year(); {
 	case f.kind == 0:
-		return check.Errorf("from", "of subscriber %s to %s is not set: choose mesh.FromOldest, FromNow or FromTime. "+
-			"There is no default, because old events could surprise a handler that sends mail", r.Consumer, r.EventType)
+		return fieldErrorf("from", "of subscriber %s to %s is not set: choose mesh.FromOldest, FromNow or FromTime. "+
+			"There is no default, because old events could surprise a handler that sends mail", consumer, eventType)
 	case f.kind == fromTime && (year < 1970 || year > 2199):
-		return check.Errorf("from", "of subscriber %s to %s is in the year %d, outside 1970 to 2199: for all events use mesh.FromOldest",
-			r.Consumer, r.EventType, year)
+		return fieldErrorf("from", "of subscriber %s to %s is in the year %d, outside 1970 to 2199: for all events use mesh.FromOldest",
+			consumer, eventType, year)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -58,7 +59,7 @@ func TestRecordIsClosedInAFullBucket(t *testing.T) {
 	}
 	full.Done()
 	e.awaitSettled("orders", seq)
-	if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount != 2 {
+	if r := e.record("orders", ev.ID); r.Status != meshtype.RecordDispatched || r.RetryCount != 2 {
 		t.Errorf("record %+v", r)
 	}
 }

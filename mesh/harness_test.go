@@ -21,6 +21,9 @@ import (
 	"go.uber.org/goleak"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/natstest"
@@ -122,7 +125,7 @@ func on(t testing.TB, topology mesh.Topology, connect func(...nats.Option) (*nat
 	e.js = m.JetStream()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if err := m.ApplyTopology(ctx, topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(ctx, topology); err != nil {
 		t.Fatal(err)
 	}
 	return e
@@ -169,7 +172,7 @@ func (e *env) handleOn(m *mesh.Mesh, subs ...mesh.Subscription) *process {
 	p := &process{Mesh: m, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
-		if err := m.Run(ctx); err != nil {
+		if err := engine.Of(m).Run(ctx); err != nil {
 			e.t.Errorf("Run: %v", err)
 		}
 	}()
@@ -191,7 +194,7 @@ func (e *env) runError(subs ...mesh.Subscription) error {
 	m.Handle(subs...)
 	ctx, cancel := context.WithTimeout(e.t.Context(), patience)
 	defer cancel()
-	if err := m.Run(ctx); err != nil {
+	if err := engine.Of(m).Run(ctx); err != nil {
 		return err
 	}
 	e.t.Fatal("Run ended without an error")
@@ -314,7 +317,7 @@ func (e *env) awaitSettled(subscription string, seq uint64) {
 }
 
 // record is the failure record of an event, nil if there is none.
-func (e *env) record(subscription, id string) *mesh.Record {
+func (e *env) record(subscription, id string) *meshtype.Record {
 	e.t.Helper()
 	s, err := e.js.Stream(e.t.Context(), "KV_"+e.FailuresBucket())
 	if err != nil {
@@ -324,7 +327,7 @@ func (e *env) record(subscription, id string) *mesh.Record {
 	if err != nil {
 		return nil
 	}
-	r := new(mesh.Record)
+	r := new(meshtype.Record)
 	if err := json.Unmarshal(msg.Data, r); err != nil {
 		e.t.Fatal(err)
 	}
@@ -336,9 +339,9 @@ func (e *env) recordSubject(subscription, id string) string {
 }
 
 // awaitRecord waits for a record with a number of failures.
-func (e *env) awaitRecord(subscription, id string, retryCount int) *mesh.Record {
+func (e *env) awaitRecord(subscription, id string, retryCount int) *meshtype.Record {
 	e.t.Helper()
-	var r *mesh.Record
+	var r *meshtype.Record
 	await(e.t, fmt.Sprintf("record of event %s with %d failures", id, retryCount), func() bool {
 		r = e.record(subscription, id)
 		return r != nil && r.RetryCount >= retryCount
@@ -347,7 +350,7 @@ func (e *env) awaitRecord(subscription, id string, retryCount int) *mesh.Record 
 }
 
 // putRecord writes a record as an operator's tool does.
-func (e *env) putRecord(r mesh.Record) {
+func (e *env) putRecord(r meshtype.Record) {
 	e.t.Helper()
 	data, err := json.Marshal(r)
 	if err != nil {
@@ -590,9 +593,9 @@ func problems(t testing.TB, err error) []string {
 var often = mesh.Config{CheckpointInterval: soon}
 
 // floor is the checkpoint of a durable.
-func (e *env) checkpoint(durable string) mesh.Checkpoint {
+func (e *env) checkpoint(durable string) meshtype.Checkpoint {
 	e.t.Helper()
-	var f mesh.Checkpoint
+	var f meshtype.Checkpoint
 	s, err := e.js.Stream(e.t.Context(), "KV_"+e.FloorsBucket())
 	if err != nil {
 		return f
@@ -661,3 +664,5 @@ func listen(name, consumer string, fn mesh.Handler) mesh.Subscription {
 		s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 10 * time.Millisecond}
 	})
 }
+
+func probe(m *mesh.Mesh) consume.Probe { return consume.Probe{Pool: engine.Of(m).Pool} }

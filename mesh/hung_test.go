@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -74,7 +75,7 @@ func TestHandlerThatIgnoresItsTimeoutIsGivenUpAndOthersGoOn(t *testing.T) {
 			if all := e.outcomesOf(ev.ID); len(all) != 1 {
 				t.Errorf("%d outcomes", len(all))
 			}
-			if r := e.record("orders", ev.ID); r.Status != mesh.RecordFailed || r.RetryCount != 1 || r.ErrorCode != mesh.CodeTimeout {
+			if r := e.record("orders", ev.ID); r.Status != meshtype.RecordFailed || r.RetryCount != 1 || r.ErrorCode != mesh.CodeTimeout {
 				t.Errorf("record %+v", r)
 			}
 		}

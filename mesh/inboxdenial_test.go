@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -43,9 +44,11 @@ func TestConnectionRecoversAfterItsInboxWasDenied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "the denial", func() bool { return errors.Is(m.CheckServer(t.Context()), nats.ErrPermissionViolation) })
+	meshtest.Await(t, "the denial", func() bool {
+		return errors.Is(engine.Of(m).Topology.CheckServer(t.Context()), nats.ErrPermissionViolation)
+	})
 	if err := s.ReloadOptions(options("_INBOX.>")); err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "an answer", func() bool { return m.CheckServer(t.Context()) == nil })
+	meshtest.Await(t, "an answer", func() bool { return engine.Of(m).Topology.CheckServer(t.Context()) == nil })
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
@@ -32,7 +33,7 @@ func TestKillsInTheHandlerAreNoAttempts(t *testing.T) {
 		t.Errorf("outcome %+v", o)
 	}
 	e.awaitSettled("orders", seq)
-	if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount != 0 || r.Starts != 0 || len(r.Attempts) != 1 {
+	if r := e.record("orders", ev.ID); r.Status != meshtype.RecordDispatched || r.RetryCount != 0 || r.Starts != 0 || len(r.Attempts) != 1 {
 		t.Errorf("record %+v", r)
 	}
 	p.awaitCalls(ev, 4) // they are read from a pipe
@@ -61,7 +62,7 @@ func TestHandlerThatAlwaysKillsItsProcessIsACrashLoop(t *testing.T) {
 	p := e.service(s)
 	for life := range 6 {
 		p.awaitKilled()
-		if r := e.record("orders", killer.ID); p.callsOf(killer) != life+1 || r == nil != (life == 0) || r != nil && (r.Starts != life || r.RetryCount != 0 || r.Status != mesh.RecordStarted) {
+		if r := e.record("orders", killer.ID); p.callsOf(killer) != life+1 || r == nil != (life == 0) || r != nil && (r.Starts != life || r.RetryCount != 0 || r.Status != meshtype.RecordStarted) {
 			t.Fatalf("after %d kills: %d calls, record %+v", life+1, p.callsOf(killer), r)
 		}
 		for _, ev := range ahead {
@@ -79,7 +80,7 @@ func TestHandlerThatAlwaysKillsItsProcessIsACrashLoop(t *testing.T) {
 	if o := e.awaitFinal(killer.ID); !o.Exhausted || o.Code != mesh.CodeCrashLoop || p.callsOf(killer) != 6 {
 		t.Errorf("%d calls, outcome %+v", p.callsOf(killer), o)
 	}
-	if r := e.record("orders", killer.ID); r.Status != mesh.RecordFailed || !r.Exhausted || r.ErrorCode != mesh.CodeCrashLoop {
+	if r := e.record("orders", killer.ID); r.Status != meshtype.RecordFailed || !r.Exhausted || r.ErrorCode != mesh.CodeCrashLoop {
 		t.Errorf("record %+v", r)
 	}
 	for _, ev := range append(append(ahead, beside...), after) {
@@ -119,7 +120,7 @@ func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 	// They wait for AckWait, most of the time: all at once.
 	type step struct {
 		*env
-		p   *service
+		p   *serviceProcess
 		ev  mesh.Event
 		seq uint64
 	}
@@ -161,7 +162,7 @@ func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 				t.Errorf("outcomes of attempts %v are told, want %d", told, attempts)
 			}
 			if r := e.record("orders", ev.ID); r.Starts != 0 || r.RetryCount != c.retryCount || len(r.Attempts) != attempts ||
-				r.Exhausted != c.dead || r.Status == mesh.RecordDispatched == c.dead {
+				r.Exhausted != c.dead || r.Status == meshtype.RecordDispatched == c.dead {
 				t.Errorf("record %+v", r)
 			}
 			p.awaitCalls(ev, c.calls) // they are read from a pipe
@@ -195,7 +196,7 @@ func TestStopInARedeliveredEventsHandlerCountsNothing(t *testing.T) {
 	}
 	p.stop()
 	for _, ev := range events {
-		if r := e.record("orders", ev.ID); r.Starts != 0 || r.RetryCount != 0 || len(r.Attempts) != 0 || r.Status != mesh.RecordStarted {
+		if r := e.record("orders", ev.ID); r.Starts != 0 || r.RetryCount != 0 || len(r.Attempts) != 0 || r.Status != meshtype.RecordStarted {
 			t.Errorf("%s: record %+v", ev.AggregateID, r)
 		}
 		if all := e.outcomesOf(ev.ID); len(all) != 0 {

@@ -163,8 +163,8 @@ func TestFailureLeavesItsSlotButCountsAsTakenUntilItsRecordIsStored(t *testing.T
 	sub.Concurrency = 2
 	e.handleOn(l.Mesh, sub)
 	receive(t, "the first handler", g.started)
-	await(t, "two events to be fetched ahead", func() bool { return l.Probe().Unanswered() == 4 })
-	l.Probe().AssumeNoPause()
+	await(t, "two events to be fetched ahead", func() bool { return probe(l.Mesh).Unanswered() == 4 })
+	probe(l.Mesh).AssumeNoPause()
 	l.stall(func() { // no record is confirmed
 		close(g.open)
 		await(t, "all four handlers", func() bool { return len(g.started) == 3 })

@@ -9,15 +9,16 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
 func (e *env) skip(events []mesh.Event) {
 	e.t.Helper()
-	operator := meshaccess.Engine(e.mesh(mesh.Config{})).Ledger
+	operator := engine.Of(e.mesh(mesh.Config{})).Ledger
 	for _, ev := range events {
-		rec := &mesh.Record{Subscription: "orders", EventID: ev.ID, Source: ev.Source, Generation: 1, Status: mesh.RecordSkipped}
+		rec := &meshtype.Record{Subscription: "orders", EventID: ev.ID, Source: ev.Source, Generation: 1, Status: meshtype.RecordSkipped}
 		if err := operator.Decide(e.t.Context(), rec, 0); err != nil {
 			e.t.Fatal(err)
 		}
@@ -46,9 +47,9 @@ func TestOnlyAHandlerThatStartsUsesUpTheRate(t *testing.T) {
 			}
 			p := e.handle(sub)
 			if when == "while they wait" {
-				await(t, "the events to wait for the limit", func() bool { return p.Probe().AwaitingLimit() == len(skipped) })
+				await(t, "the events to wait for the limit", func() bool { return probe(p.Mesh).AwaitingLimit() == len(skipped) })
 				e.skip(skipped)
-				await(t, "the process to learn of it", func() bool { return p.Probe().KnowsDecision("orders", skipped[len(skipped)-1].ID) })
+				await(t, "the process to learn of it", func() bool { return probe(p.Mesh).KnowsDecision("orders", skipped[len(skipped)-1].ID) })
 			}
 			e.publishRaw(limit, nil, []byte(`{}`))
 			e.awaitSettled("orders", uint64(len(skipped)+1))
@@ -112,7 +113,7 @@ func TestBusyProcessYieldsItsSlot(t *testing.T) {
 		return ev
 	})
 	p := e.handle(busy)
-	await(t, "the first process to be busy", func() bool { return p.Probe().Taken() > 6 })
+	await(t, "the first process to be busy", func() bool { return probe(p.Mesh).Taken() > 6 })
 	h, fn := script()
 	other := withoutAckWait(orders(fn))
 	other.Limit = busy.Limit

@@ -2,10 +2,7 @@ package mesh
 
 import (
 	"context"
-	"maps"
 	"slices"
-
-	"jetmesh/internal/engine/check"
 )
 
 // A Middleware runs around each run of a handler, for error reports, a logger or a tenant. Set it in [Config].
@@ -34,46 +31,7 @@ type Middleware func(ctx context.Context, d Delivery[[]byte], next func(context.
 
 func checkMiddleware(all []Middleware) error {
 	if i := slices.IndexFunc(all, func(m Middleware) bool { return m == nil }); i >= 0 {
-		return check.Errorf("middleware", "%d of %d is nil: remove it", i+1, len(all))
+		return fieldErrorf("middleware", "%d of %d is nil: remove it", i+1, len(all))
 	}
 	return nil
-}
-
-// withMiddleware returns the subscriptions with all middleware around the application's handlers, the first outermost.
-func withMiddleware(subs []Subscription, all []Middleware) []Subscription {
-	if len(all) == 0 {
-		return subs
-	}
-	subs = slices.Clone(subs)
-	for i, s := range subs {
-		if !s.builtIn {
-			subs[i] = s.around(func(h Handler) Handler { return chain(all, h) })
-			subs[i].onExhausted = maps.Clone(s.onExhausted)
-			for r, fn := range s.onExhausted {
-				subs[i].onExhausted[r] = chain(all, fn)
-			}
-		}
-	}
-	return subs
-}
-
-func (s Subscription) around(wrap func(Handler) Handler) Subscription {
-	s.routes = maps.Clone(s.routes)
-	for r, h := range s.routes {
-		s.routes[r] = wrap(h)
-	}
-	return s
-}
-
-func chain(all []Middleware, h Handler) Handler {
-	for _, middleware := range slices.Backward(all) {
-		inner := h
-		h = func(ctx context.Context, d Delivery[[]byte]) error {
-			return middleware(ctx, d, func(ctx context.Context) error { return inner(ctx, d) })
-		}
-	}
-	return func(ctx context.Context, d Delivery[[]byte]) error {
-		d.state.outer = ctx
-		return h(ctx, d)
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/mesh"
 )
@@ -63,14 +64,14 @@ func TestLatestCodeDecidesTheOrderUnlessAnOperatorHasSetIt(t *testing.T) {
 		sub := orders(succeed)
 		sub.Unordered = unordered
 		p := e.handle(mesh.Handle(mesh.RawRoute("orders", "order.paid"), succeed), sub)
-		if err := p.WaitStarted(t.Context()); err != nil {
+		if err := engine.Of(p.Mesh).WaitStarted(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		return p
 	}
 	set := func(to mesh.Settings) {
 		t.Helper()
-		if err := e.mesh(mesh.Config{}).SetSubscription(t.Context(), "orders", to, 0); err != nil {
+		if err := engine.Of(e.mesh(mesh.Config{})).Registry.SetSubscription(t.Context(), "orders", to, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

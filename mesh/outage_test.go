@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -88,7 +90,7 @@ func TestServerThatIsKilledAndRestartedLosesNothing(t *testing.T) {
 	e.awaitSettled("orders", 10)
 	for _, ev := range retried {
 		// A run that the server's death kept from being recorded in time may not count.
-		if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount < 1 || r.RetryCount > 2 || len(h.of(ev.ID)) < 3 {
+		if r := e.record("orders", ev.ID); r.Status != meshtype.RecordDispatched || r.RetryCount < 1 || r.RetryCount > 2 || len(h.of(ev.ID)) < 3 {
 			t.Errorf("%d calls, record %+v", len(h.of(ev.ID)), r)
 		}
 	}
@@ -123,7 +125,7 @@ func TestRunWaitsForAServerThatIsAway(t *testing.T) {
 	m := e.mesh(mesh.Config{})
 	m.Handle(unordered(orders(fn)))
 	done := make(chan error, 1)
-	go func() { done <- m.Run(ctx) }()
+	go func() { done <- engine.Of(m).Run(ctx) }()
 	cancel()
 	if err := receive(t, "Run to end", done); err != nil {
 		t.Error(err)
@@ -132,7 +134,7 @@ func TestRunWaitsForAServerThatIsAway(t *testing.T) {
 	m = e.mesh(mesh.Config{})
 	m.Handle(unordered(orders(fn)))
 	m.Conn().Close()
-	if err := m.Run(t.Context()); !errors.Is(err, nats.ErrConnectionClosed) {
+	if err := engine.Of(m).Run(t.Context()); !errors.Is(err, nats.ErrConnectionClosed) {
 		t.Errorf("on a closed connection: %v", err)
 	}
 }
@@ -179,7 +181,7 @@ func TestSubscriptionSurvivesTheLossOfTheStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := e.mesh(mesh.Config{})
-	await(t, "the streams", func() bool { return m.ApplyTopology(t.Context(), small) == nil })
+	await(t, "the streams", func() bool { return engine.Of(m).Topology.ApplyTopology(t.Context(), small) == nil })
 	await(t, "the test's own connection", e.js.Conn().IsConnected)
 	e.read = 0
 	ev := e.event("orders")

@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -32,7 +33,7 @@ func TestPauseHoldsDeliveriesUntilResumed(t *testing.T) {
 	e.awaitSettled("orders", seq) // so that the checkpoint of the pause has it
 	op := e.mesh(mesh.Config{})
 	until := time.Now().Add(time.Hour)
-	s, err := op.PauseSubscription(t.Context(), "orders", until)
+	s, err := engine.Of(op).Registry.PauseSubscription(t.Context(), "orders", until, "")
 	if err != nil || s.Durable == nil || !s.Durable.Paused || !s.Durable.PausedUntil.Equal(until) {
 		t.Fatalf("pause: %+v, %v", s, err)
 	}
@@ -46,7 +47,7 @@ func TestPauseHoldsDeliveriesUntilResumed(t *testing.T) {
 	}
 	e.handle(sub())
 	await(t, "the durable to be there again, and paused", func() bool {
-		s, err := op.Subscription(t.Context(), "orders")
+		s, err := engine.Of(op).Registry.Subscription(t.Context(), "orders")
 		return err == nil && s.Durable != nil && s.Durable.Paused && s.Durable.Waiting > 0 && s.Durable.Pending == 1
 	})
 	select {
@@ -54,7 +55,7 @@ func TestPauseHoldsDeliveriesUntilResumed(t *testing.T) {
 		t.Fatalf("%s was delivered in the pause", id)
 	default:
 	}
-	if s, err = op.ResumeSubscription(t.Context(), "orders"); err != nil || s.Durable.Paused || !s.Durable.PausedUntil.IsZero() {
+	if s, err = engine.Of(op).Registry.ResumeSubscription(t.Context(), "orders"); err != nil || s.Durable.Paused || !s.Durable.PausedUntil.IsZero() {
 		t.Fatalf("resume: %+v, %v", s.Durable, err)
 	}
 	if id := receive(t, "the delivery that was held", got); id != held.ID {
@@ -71,7 +72,7 @@ func TestDurableFollowsThePauseOfItsCheckpoint(t *testing.T) {
 	op := e.mesh(mesh.Config{})
 	until := time.Now().Add(time.Hour).UTC()
 	meshtest.Await(t, "the durable to be there, and paused", func() bool {
-		_, err := op.PauseSubscription(t.Context(), "orders", until)
+		_, err := engine.Of(op).Registry.PauseSubscription(t.Context(), "orders", until, "")
 		if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 			t.Fatal(err)
 		}
@@ -79,10 +80,10 @@ func TestDurableFollowsThePauseOfItsCheckpoint(t *testing.T) {
 	})
 	paused := func(want bool) {
 		t.Helper()
-		if err := meshaccess.Engine(op).Registry.ReconcilePauses(t.Context()); err != nil {
+		if err := engine.Of(op).Registry.ReconcilePauses(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		s, err := op.Subscription(t.Context(), "orders")
+		s, err := engine.Of(op).Registry.Subscription(t.Context(), "orders")
 		if err != nil || s.Durable.Paused != want || want && !s.Durable.PausedUntil.Equal(until) {
 			t.Fatalf("paused, wanted: %t: %+v, %v", want, s.Durable, err)
 		}
@@ -95,7 +96,7 @@ func TestDurableFollowsThePauseOfItsCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	paused(true)
-	if _, err := op.ResumeSubscription(t.Context(), "orders"); err != nil {
+	if _, err := engine.Of(op).Registry.ResumeSubscription(t.Context(), "orders"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := e.js.PauseConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"), until); err != nil {
@@ -113,16 +114,16 @@ func TestPauseRefusesBadInput(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	m := e.mesh(mesh.Config{})
-	for name, until := range map[string]time.Time{"past": time.Now().Add(-time.Minute), "never": {}, "too long": time.Now().Add(2 * mesh.MaxPause)} {
+	for name, until := range map[string]time.Time{"past": time.Now().Add(-time.Minute), "never": {}, "too long": time.Now().Add(2 * meshtype.MaxPause)} {
 		var field *mesh.FieldError
-		if _, err := m.PauseSubscription(t.Context(), "orders", until); !errors.As(err, &field) || field.Field != "until" {
+		if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "orders", until, ""); !errors.As(err, &field) || field.Field != "until" {
 			t.Errorf("%s: got %v, want a FieldError for until", name, err)
 		}
 	}
-	if _, err := m.PauseSubscription(t.Context(), "nobody", time.Now().Add(time.Hour)); !errors.Is(err, mesh.ErrNoSubscription) {
+	if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "nobody", time.Now().Add(time.Hour), ""); !errors.Is(err, mesh.ErrNoSubscription) {
 		t.Errorf("unknown subscription: %v", err)
 	}
-	if _, err := m.ResumeSubscription(t.Context(), "nobody"); !errors.Is(err, mesh.ErrNoSubscription) {
+	if _, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "nobody"); !errors.Is(err, mesh.ErrNoSubscription) {
 		t.Errorf("unknown subscription: %v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -23,7 +23,7 @@ func (e *env) place(names ...string) {
 	for _, name := range names {
 		subs = append(subs, mesh.Handle(mesh.RawRoute(name, mesh.AnyType), nothing))
 	}
-	if err := m.Place(e.t.Context(), subs...); err != nil {
+	if err := engine.Of(m).Place(e.t.Context(), subs...); err != nil {
 		e.t.Fatal(err)
 	}
 }
@@ -37,7 +37,7 @@ func TestActionsOnOneSubscriptionTakeAFewRequests(t *testing.T) {
 	}
 	e.place(names...)
 	m, ctx := e.mesh(mesh.Config{}), t.Context()
-	if _, err := m.Subscription(ctx, "orders"); err != nil { // opens the bucket
+	if _, err := engine.Of(m).Registry.Subscription(ctx, "orders"); err != nil { // opens the bucket
 		t.Fatal(err)
 	}
 	costs := func(action string, most uint64, do func() (any, error)) {
@@ -49,9 +49,11 @@ func TestActionsOnOneSubscriptionTakeAFewRequests(t *testing.T) {
 			t.Errorf("%s took %d requests and returned %v, want at most %d", action, sent, err, most)
 		}
 	}
-	costs("a lookup", 4, func() (any, error) { return m.Subscription(ctx, "orders") })
-	costs("a pause", 11, func() (any, error) { return m.PauseSubscription(ctx, "orders", time.Now().Add(time.Hour)) })
-	costs("a resume", 12, func() (any, error) { return m.ResumeSubscription(ctx, "orders") }) // one more looks for a rebuild
+	costs("a lookup", 4, func() (any, error) { return engine.Of(m).Registry.Subscription(ctx, "orders") })
+	costs("a pause", 11, func() (any, error) {
+		return engine.Of(m).Registry.PauseSubscription(ctx, "orders", time.Now().Add(time.Hour), "")
+	})
+	costs("a resume", 12, func() (any, error) { return engine.Of(m).Registry.ResumeSubscription(ctx, "orders") }) // one more looks for a rebuild
 }
 
 func TestPauseWorksWhileAnotherSubscriptionHasNoLeader(t *testing.T) {
@@ -78,15 +80,15 @@ func TestPauseWorksWhileAnotherSubscriptionHasNoLeader(t *testing.T) {
 	killed.Kill()
 
 	m := e.mesh(mesh.Config{})
-	if s, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil || !s.Durable.Paused {
+	if s, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour), ""); err != nil || !s.Durable.Paused {
 		t.Fatalf("pause: got %+v and %v, want a paused durable", s.Durable, err)
 	}
 	await(t, "the durable to be paused", func() bool { return e.durable("orders").Paused })
-	if s, err := m.ResumeSubscription(t.Context(), "orders"); err != nil || s.Durable.Paused {
+	if s, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "orders"); err != nil || s.Durable.Paused {
 		t.Fatalf("resume: got %+v and %v, want a running durable", s.Durable, err)
 	}
 	await(t, "the durable to run", func() bool { return !e.durable("orders").Paused })
-	if d, _, err := meshaccess.Engine(m).Registry.Owner(t.Context(), "orders"); err != nil || d.Subscription != "orders" {
+	if d, _, err := engine.Of(m).Registry.Owner(t.Context(), "orders"); err != nil || d.Subscription != "orders" {
 		t.Errorf("got the owner %q and %v, want orders", d.Subscription, err)
 	}
 }

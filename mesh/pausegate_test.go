@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -24,14 +26,14 @@ const pauseBound = 2 * time.Second
 
 func (e *env) pause(subscription string, d time.Duration) {
 	e.t.Helper()
-	if _, err := e.mesh(mesh.Config{}).PauseSubscription(e.t.Context(), subscription, time.Now().Add(d)); err != nil {
+	if _, err := engine.Of(e.mesh(mesh.Config{})).Registry.PauseSubscription(e.t.Context(), subscription, time.Now().Add(d), ""); err != nil {
 		e.t.Fatal(err)
 	}
 }
 
 func (e *env) resume(subscription string) {
 	e.t.Helper()
-	if _, err := e.mesh(mesh.Config{}).ResumeSubscription(e.t.Context(), subscription); err != nil {
+	if _, err := engine.Of(e.mesh(mesh.Config{})).Registry.ResumeSubscription(e.t.Context(), subscription); err != nil {
 		e.t.Fatal(err)
 	}
 }
@@ -60,7 +62,7 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 				return func(opts ...nats.Option) (*nats.Conn, error) { return mesh.Connect(roles.URL(role), opts...) }
 			}
 			admin := &env{t: t, connect: as(mesh.RoleAdmin)}
-			if err := admin.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
+			if err := engine.Of(admin.mesh(mesh.Config{})).Topology.ApplyTopology(t.Context(), small); err != nil {
 				t.Fatal(err)
 			}
 			e := &env{t: t, connect: as(mesh.RoleHandler)}
@@ -77,18 +79,18 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 			events := relay.publishMany(c.events, "orders")
 			if reason == "suspects" {
 				for _, ev := range events {
-					e.putRecord(mesh.Record{Subscription: "orders", EventID: ev.ID, Status: mesh.RecordStarted, Starts: 2})
+					e.putRecord(meshtype.Record{Subscription: "orders", EventID: ev.ID, Status: meshtype.RecordStarted, Starts: 2})
 				}
 				e.takeAndHandBack("orders", c.events)
 			}
 			e.handleOn(m, sub)
 			receive(t, "the first handler", g.started)
-			await(t, "the process to hold all events", func() bool { return m.Probe().Taken() >= c.events })
+			await(t, "the process to hold all events", func() bool { return probe(m).Taken() >= c.events })
 
 			admin.pause("orders", time.Hour)
 			time.Sleep(pauseBound)
 			close(g.open)
-			await(t, "the process to notice the pause", func() bool { return m.Probe().SawPause() || len(g.started) > 0 })
+			await(t, "the process to notice the pause", func() bool { return probe(m).SawPause() || len(g.started) > 0 })
 			time.Sleep(4 * soon)
 			if n := len(g.started); n > 0 {
 				t.Fatalf("%d handlers started during the pause", n)
@@ -120,14 +122,14 @@ func TestHeldEventsWaitOutAPauseWhoseDurableIsLost(t *testing.T) {
 		e.publishMany(5, "orders")
 		p := e.handle(sub)
 		receive(t, "the first handler", g.started)
-		await(t, "an event to be fetched ahead", func() bool { return p.Probe().Taken() == 2 })
+		await(t, "an event to be fetched ahead", func() bool { return probe(p.Mesh).Taken() == 2 })
 		e.pause("orders", time.Hour)
 		if err := e.js.DeleteConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(pauseBound)
 		close(g.open)
-		await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && p.Probe().SawPause() })
+		await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && probe(p.Mesh).SawPause() })
 		if n := len(g.started); n > 0 {
 			t.Fatalf("%d handlers started during the pause", n)
 		}

@@ -24,10 +24,6 @@ type Payloads struct {
 	VersionHeader string
 }
 
-func (p *Payloads) isZero() bool {
-	return !p.RefuseUnknown && p.Upcast == nil && p.VersionHeader == ""
-}
-
 // decode unmarshals payload by the rules in p, which may be nil.
 func (p *Payloads) decode(e *Event, payload []byte, into any) error {
 	payload, err := p.upcast(e, payload)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/mesh/event"
 )
 
 type (
@@ -30,7 +29,7 @@ func (*selfDecoded) UnmarshalJSON([]byte) error { return nil }
 func lacks[T any](t *testing.T, payload, field string) {
 	t.Helper()
 	var into T
-	err := (*Payloads)(nil).decode(&event.Event{}, []byte(payload), &into)
+	err := (*Payloads)(nil).decode(&Event{}, []byte(payload), &into)
 	incomplete, _ := errors.AsType[*jsonfields.IncompleteError](err)
 	if field == "" && err != nil || field != "" && (incomplete == nil || incomplete.Field != field) {
 		t.Errorf("%s into %T: got %v, want the missing field %q", payload, into, err, field)
@@ -122,7 +121,7 @@ func TestPayloadThatWouldBeReadAsZeroIsIncomplete(t *testing.T) {
 		{new(struct{ Price *money }), `{"price":null}`, ""},
 		{new(struct{}), `{"cents":1}`, ""},
 	} {
-		err := (*Payloads)(nil).decode(&event.Event{}, []byte(c.payload), c.into)
+		err := (*Payloads)(nil).decode(&Event{}, []byte(c.payload), c.into)
 		if c.want == "" && err != nil || c.want != "" && (!jsonfields.IsIncomplete(err) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s into %T: got %v, want %q", c.payload, c.into, err, c.want)
 		}
@@ -134,7 +133,7 @@ func TestVersionHeaderIgnoresCase(t *testing.T) {
 	p := Payloads{VersionHeader: "X-Version", Upcast: func(version string, _ []byte) ([]byte, error) { return json.Marshal(version) }}
 	for _, name := range []string{"X-Version", "x-version", "X-VERSION"} {
 		var got string
-		if err := p.decode(&event.Event{Headers: map[string]string{name: "2", "other": "3"}}, nil, &got); err != nil || got != "2" {
+		if err := p.decode(&Event{Headers: map[string]string{name: "2", "other": "3"}}, nil, &got); err != nil || got != "2" {
 			t.Errorf("header %s: version %q, error %v", name, got, err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/tier"
@@ -126,7 +127,7 @@ func serviceMain(text string) error {
 	sub.Concurrency = max(s.Concurrency, 1)
 	sub.MaxAttempts = s.MaxAttempts
 	m.Handle(unordered(sub))
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }
 
 func killMyself() {
@@ -143,8 +144,8 @@ func (e *env) doing(what string) mesh.Event {
 	return ev
 }
 
-// A service is a service whose processes are killed; one runs at a time.
-type service struct {
+// A serviceProcess is a service whose processes are killed; one runs at a time.
+type serviceProcess struct {
 	e    *env
 	cmd  *exec.Cmd
 	done chan struct{}
@@ -155,9 +156,9 @@ type service struct {
 }
 
 // service starts a process, which ends with the test.
-func (e *env) service(s settings) *service {
+func (e *env) service(s settings) *serviceProcess {
 	e.t.Helper()
-	p := &service{e: e, calls: map[string]int{}}
+	p := &serviceProcess{e: e, calls: map[string]int{}}
 	p.start(s)
 	e.t.Cleanup(func() {
 		_ = p.cmd.Process.Kill() // fails only if it has ended
@@ -167,7 +168,7 @@ func (e *env) service(s settings) *service {
 }
 
 // start starts the next process.
-func (p *service) start(s settings) {
+func (p *serviceProcess) start(s settings) {
 	p.e.t.Helper()
 	s.URL = p.e.url()
 	text, err := json.Marshal(s)
@@ -202,19 +203,19 @@ func (p *service) start(s settings) {
 	}()
 }
 
-func (p *service) callsOf(ev mesh.Event) int {
+func (p *serviceProcess) callsOf(ev mesh.Event) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.calls[ev.ID]
 }
 
-func (p *service) awaitCalls(ev mesh.Event, n int) {
+func (p *serviceProcess) awaitCalls(ev mesh.Event, n int) {
 	p.e.t.Helper()
 	await(p.e.t, fmt.Sprintf("call %d of the handler of event %s", n, ev.ID), func() bool { return p.callsOf(ev) >= n })
 }
 
 // awaitKilled waits until the process has killed itself.
-func (p *service) awaitKilled() {
+func (p *serviceProcess) awaitKilled() {
 	p.e.t.Helper()
 	receive(p.e.t, "the process to be killed", p.done)
 	if got := fmt.Sprint(p.err); !strings.Contains(got, "killed") {
@@ -222,7 +223,7 @@ func (p *service) awaitKilled() {
 	}
 }
 
-func (p *service) kill() {
+func (p *serviceProcess) kill() {
 	p.e.t.Helper()
 	if err := p.cmd.Process.Kill(); err != nil {
 		p.e.t.Fatal(err)
@@ -231,7 +232,7 @@ func (p *service) kill() {
 }
 
 // stop ends the process in good order.
-func (p *service) stop() {
+func (p *serviceProcess) stop() {
 	p.e.t.Helper()
 	if err := p.cmd.Process.Signal(os.Interrupt); err != nil {
 		p.e.t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
@@ -47,7 +48,7 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 		t.Errorf("it says %+v", got)
 	}
 	await(t, "both subscriptions to be bound", func() bool {
-		subs, err := p.Subscriptions(t.Context())
+		subs, err := engine.Of(p.Mesh).Registry.Subscriptions(t.Context())
 		return err == nil && len(subs) == 2
 	})
 	p.stop()

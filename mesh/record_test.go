@@ -14,8 +14,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -101,21 +103,21 @@ func recordDecides(t *testing.T, e *env, redelivered bool) {
 	one := []mesh.Attempt{{Number: 4, Instance: "other", StartedAt: later.Add(-2 * time.Hour), Duration: time.Second}}
 	for i, c := range []struct {
 		name       string
-		record     mesh.Record
+		record     meshtype.Record
 		generation int // of the message
 		calls      int
 		attempt    int
 		unanswered int
 		outcome    string // code; "-" for none
 	}{
-		{"none", mesh.Record{}, 0, 1, 1, 0, ""},
-		{"failed, not yet due", mesh.Record{Status: mesh.RecordFailed, RetryCount: 4, NextRetryAt: later, ErrorCode: "x", Attempts: one}, 0, 0, 0, 1, "x"},
-		{"failed, due", mesh.Record{Status: mesh.RecordFailed, RetryCount: 4, NextRetryAt: later.Add(-2 * time.Hour), ErrorCode: "x", Attempts: one}, 0, 1, 5, 0, ""},
-		{"exhausted", mesh.Record{Status: mesh.RecordFailed, RetryCount: 4, Exhausted: true, ErrorCode: "x", Attempts: one}, 0, 0, 0, 0, "x"},
-		{"closed", mesh.Record{Status: mesh.RecordDispatched, RetryCount: 4, Attempts: one}, 0, 0, 0, 0, ""},
-		{"of a later generation", mesh.Record{Status: "skipped", Generation: 1, RetryCount: 4, Attempts: one}, 0, 0, 0, 0, "-"},
-		{"exhausted, replayed since", mesh.Record{Status: mesh.RecordFailed, RetryCount: 4, Exhausted: true, ErrorCode: "x", Attempts: one}, 1, 1, 1, 0, ""},
-		{"closed, replayed since", mesh.Record{Status: mesh.RecordDispatched, RetryCount: 4, Attempts: one}, 1, 1, 1, 0, ""},
+		{"none", meshtype.Record{}, 0, 1, 1, 0, ""},
+		{"failed, not yet due", meshtype.Record{Status: meshtype.RecordFailed, RetryCount: 4, NextRetryAt: later, ErrorCode: "x", Attempts: one}, 0, 0, 0, 1, "x"},
+		{"failed, due", meshtype.Record{Status: meshtype.RecordFailed, RetryCount: 4, NextRetryAt: later.Add(-2 * time.Hour), ErrorCode: "x", Attempts: one}, 0, 1, 5, 0, ""},
+		{"exhausted", meshtype.Record{Status: meshtype.RecordFailed, RetryCount: 4, Exhausted: true, ErrorCode: "x", Attempts: one}, 0, 0, 0, 0, "x"},
+		{"closed", meshtype.Record{Status: meshtype.RecordDispatched, RetryCount: 4, Attempts: one}, 0, 0, 0, 0, ""},
+		{"of a later generation", meshtype.Record{Status: "skipped", Generation: 1, RetryCount: 4, Attempts: one}, 0, 0, 0, 0, "-"},
+		{"exhausted, replayed since", meshtype.Record{Status: meshtype.RecordFailed, RetryCount: 4, Exhausted: true, ErrorCode: "x", Attempts: one}, 1, 1, 1, 0, ""},
+		{"closed, replayed since", meshtype.Record{Status: meshtype.RecordDispatched, RetryCount: 4, Attempts: one}, 1, 1, 1, 0, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -164,7 +166,7 @@ func recordDecides(t *testing.T, e *env, redelivered bool) {
 				t.Errorf("%d unanswered, want %d", d.NumAckPending, c.unanswered)
 			}
 			r := e.record(consumer, ev.ID)
-			if c.calls == 1 && c.record.Status != "" && (r.Status != mesh.RecordDispatched || r.RetryCount != 4 || r.Generation != c.generation) {
+			if c.calls == 1 && c.record.Status != "" && (r.Status != meshtype.RecordDispatched || r.RetryCount != 4 || r.Generation != c.generation) {
 				t.Errorf("record %+v", r)
 			}
 			if letters := len(e.messages(e.DeadStream(), 1)); c.record.Exhausted && c.calls == 0 && letters == 0 {
@@ -243,9 +245,9 @@ func TestFailedAttemptThatALaterOneOvertookIsTold(t *testing.T) {
 	e := start(t)
 	m := e.mesh(mesh.Config{Instance: "one"})
 	e.handleOn(m, orders(func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		e.putRecord(mesh.Record{
+		e.putRecord(meshtype.Record{
 			EventID: d.ID, Subscription: "orders", Source: d.Source, Consumer: "orders", EventType: d.Type,
-			Status: mesh.RecordDispatched, RetryCount: 1, MaxRetries: 10,
+			Status: meshtype.RecordDispatched, RetryCount: 1, MaxRetries: 10,
 			Attempts: []mesh.Attempt{{Number: 1, Instance: "one", ErrorCode: "boom"}, {Number: 2, Instance: "two"}},
 		})
 		return errBoom
@@ -270,8 +272,8 @@ func TestRecordMadeAnewCountsWhatItsMessageKnows(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	ev := e.event("orders")
-	e.putRecord(mesh.Record{
-		Status: mesh.RecordFailed, EventID: ev.ID, Subscription: "orders", Source: ev.Source, Consumer: ev.Consumer, EventType: ev.Type,
+	e.putRecord(meshtype.Record{
+		Status: meshtype.RecordFailed, EventID: ev.ID, Subscription: "orders", Source: ev.Source, Consumer: ev.Consumer, EventType: ev.Type,
 		RetryCount: 1, MaxRetries: 10, ErrorCode: mesh.CodeError, Attempts: []mesh.Attempt{{Number: 1, ErrorCode: mesh.CodeError}},
 	})
 	_, fn := script(mesh.RetryAfter(time.Hour, errBoom))
@@ -299,10 +301,10 @@ func TestReadOfARecordAsksOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	ev := e.event("orders")
-	e.putRecord(mesh.Record{EventID: ev.ID, Subscription: "orders", Status: mesh.RecordFailed})
-	read := func() *mesh.Record {
+	e.putRecord(meshtype.Record{EventID: ev.ID, Subscription: "orders", Status: meshtype.RecordFailed})
+	read := func() *meshtype.Record {
 		t.Helper()
-		rec, _, err := m.Record(t.Context(), "orders", ev.ID)
+		rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", ev.ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -332,10 +334,10 @@ func TestReadOfARecordAsksOnce(t *testing.T) {
 	if err := m.JetStream().DeleteStream(t.Context(), "KV_mesh-failures"); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := m.Record(t.Context(), "orders", ev.ID); !errors.Is(err, jetstream.ErrStreamNotFound) {
+	if _, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", ev.ID); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		t.Errorf("without a bucket: %v", err)
 	}
-	if err := m.ApplyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	if rec := read(); rec != nil {
@@ -348,7 +350,7 @@ func TestBackoffBeginsAnewAfterASuccess(t *testing.T) {
 	t.Parallel()
 	backoff := mesh.Backoff{Base: time.Millisecond, Cap: 1000 * time.Hour}
 	busy := invoke.Failed("busy", "try again")
-	var rec mesh.Record
+	var rec meshtype.Record
 	rec.MaxRetries = 100
 	for range 40 {
 		ledger.Conclude(&rec, mesh.Attempt{}, busy, backoff)

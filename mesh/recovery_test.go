@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -46,7 +47,7 @@ func TestSuspectsRunOneAfterTheOtherAndHoldUpNobody(t *testing.T) {
 			const n = 12
 			for i := range n {
 				ev := e.eventOf(fmt.Sprint("suspect-", i))
-				e.putRecord(mesh.Record{Subscription: "orders", EventID: ev.ID, Status: mesh.RecordStarted, Starts: 2})
+				e.putRecord(meshtype.Record{Subscription: "orders", EventID: ev.ID, Status: meshtype.RecordStarted, Starts: 2})
 				e.publish(ev)
 			}
 			c, err := e.js.Consumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"))

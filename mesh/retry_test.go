@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
@@ -65,9 +66,9 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 	}
 
 	r := e.record("orders", ev.ID)
-	wantRecord := mesh.Record{
+	wantRecord := meshtype.Record{
 		EventID: ev.ID, Subscription: "orders", Source: e.source, Consumer: "orders", EventType: ordered, AggregateType: "order", AggregateID: "O-1",
-		IdempotencyKey: ev.IdempotencyKey, TraceID: "trace-1", Status: mesh.RecordDispatched, RetryCount: 2, MaxRetries: 10,
+		IdempotencyKey: ev.IdempotencyKey, TraceID: "trace-1", Status: meshtype.RecordDispatched, RetryCount: 2, MaxRetries: 10,
 		Attempts: []mesh.Attempt{
 			{Number: 1, Instance: p.Instance(), ErrorCode: mesh.CodeError, ErrorMessage: "boom"},
 			{Number: 2, Instance: p.Instance(), ErrorCode: mesh.CodeError, ErrorMessage: "bang"},
@@ -178,7 +179,7 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 				}
 			}
 			r := e.awaitRecord(consumer, ev.ID, 1)
-			if r.ErrorCode != c.code || r.ErrorMessage != o.Message || r.Exhausted != c.dead || r.Status != mesh.RecordFailed || r.NextRetryAt.IsZero() != c.dead {
+			if r.ErrorCode != c.code || r.ErrorMessage != o.Message || r.Exhausted != c.dead || r.Status != meshtype.RecordFailed || r.NextRetryAt.IsZero() != c.dead {
 				t.Errorf("record %+v", r)
 			}
 			if c.dead {
@@ -286,7 +287,7 @@ func TestRetriesAreTheEventsElseTheSubscriptionsElseTen(t *testing.T) {
 				}
 			}
 			r := e.record(consumer, ev.ID)
-			if !r.Exhausted || r.RetryCount != c.attempts || !r.NextRetryAt.IsZero() || len(r.Attempts) != c.attempts || r.Status != mesh.RecordFailed {
+			if !r.Exhausted || r.RetryCount != c.attempts || !r.NextRetryAt.IsZero() || len(r.Attempts) != c.attempts || r.Status != meshtype.RecordFailed {
 				t.Errorf("record %+v", r)
 			}
 		})
@@ -472,7 +473,7 @@ func TestRecordThatWasDeletedBeginsAnew(t *testing.T) {
 	e.publishRaw(e.recordSubject("orders", ev.ID), nats.Header{"KV-Operation": {"DEL"}}, nil)
 	e.handle(orders(fn))
 	e.awaitSettled("orders", e.publish(ev))
-	if r := e.record("orders", ev.ID); r.RetryCount != 1 || r.Status != mesh.RecordDispatched {
+	if r := e.record("orders", ev.ID); r.RetryCount != 1 || r.Status != meshtype.RecordDispatched {
 		t.Errorf("record %+v", r)
 	}
 }

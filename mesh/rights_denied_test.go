@@ -13,8 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -41,20 +42,25 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 		denied, subject string // "" if they are the same
 		do              func(context.Context, *mesh.Mesh) error
 	}{
-		{"$JS.API.INFO", "", func(ctx context.Context, m *mesh.Mesh) error { return m.VerifyTopology(ctx, mesh.Topology{}) }},
+		{"$JS.API.INFO", "", func(ctx context.Context, m *mesh.Mesh) error {
+			return engine.Of(m).Topology.VerifyTopology(ctx, mesh.Topology{})
+		}},
 		{"$JS.API.STREAM.INFO.MESH_EVENTS", "", func(ctx context.Context, m *mesh.Mesh) error { _, err := m.Events(ctx); return err }},
-		{"$JS.API.CONSUMER.LIST.*", "$JS.API.CONSUMER.LIST.MESH_EVENTS", func(ctx context.Context, m *mesh.Mesh) error { _, err := m.Durables(ctx); return err }},
+		{"$JS.API.CONSUMER.LIST.*", "$JS.API.CONSUMER.LIST.MESH_EVENTS", func(ctx context.Context, m *mesh.Mesh) error {
+			_, err := engine.Of(m).Registry.Durables(ctx)
+			return err
+		}},
 		{"$KV.mesh-failures.>", "$KV.mesh-failures.orders.id.open", func(ctx context.Context, m *mesh.Mesh) error {
-			return meshaccess.Engine(m).Ledger.Decide(ctx, &mesh.Record{Subscription: "orders", EventID: "id"}, 0)
+			return engine.Of(m).Ledger.Decide(ctx, &meshtype.Record{Subscription: "orders", EventID: "id"}, 0)
 		}},
 		{"$KV.mesh-failures.orders.b", "", func(ctx context.Context, m *mesh.Mesh) error {
-			_, errs := meshaccess.Engine(m).Ledger.DecideMany(ctx, []ledger.Recorded{
-				{Record: &mesh.Record{Subscription: "orders", EventID: "a"}}, {Record: &mesh.Record{Subscription: "orders", EventID: "b"}},
+			_, errs := engine.Of(m).Ledger.DecideMany(ctx, []ledger.Recorded{
+				{Record: &meshtype.Record{Subscription: "orders", EventID: "a"}}, {Record: &meshtype.Record{Subscription: "orders", EventID: "b"}},
 			}, false)
 			return errs[1]
 		}},
 		{"$JS.API.STREAM.MSG.GET.KV_mesh-failures", "", func(ctx context.Context, m *mesh.Mesh) error {
-			_, _, err := m.Record(ctx, "orders", "id")
+			_, _, err := engine.Of(m).Ledger.Record(ctx, "orders", "id")
 			return err
 		}},
 		{"$JS.API.STREAM.MSG.DELETE.MESH_DEAD", "", func(ctx context.Context, m *mesh.Mesh) error {
@@ -65,15 +71,15 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 			return s.DeleteMsg(ctx, 1)
 		}},
 		{"$JS.API.STREAM.PURGE.KV_mesh-failures", "", func(ctx context.Context, m *mesh.Mesh) error {
-			return meshaccess.Engine(m).Ledger.ForgetRecord(ctx, "orders", "id", 1)
+			return engine.Of(m).Ledger.ForgetRecord(ctx, "orders", "id", 1)
 		}},
 		{"$JS.API.CONSUMER.CREATE.MESH_EVENTS.>", "$JS.API.CONSUMER.CREATE.MESH_EVENTS.own_orders", func(ctx context.Context, m *mesh.Mesh) error {
 			m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-			return m.Run(ctx)
+			return engine.Of(m).Run(ctx)
 		}},
 		{"$KV.mesh-floors.>", "$KV.mesh-floors.claims.whole", func(ctx context.Context, m *mesh.Mesh) error {
 			m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-			return m.Run(ctx)
+			return engine.Of(m).Run(ctx)
 		}},
 	} {
 		t.Run(test.denied, func(t *testing.T) {
@@ -156,7 +162,7 @@ func TestDeniedWorkOfHandlersIsLogged(t *testing.T) {
 			})))
 			ctx, cancel := context.WithCancel(context.Background())
 			done := make(chan error, 1)
-			go func() { done <- m.Run(ctx) }()
+			go func() { done <- engine.Of(m).Run(ctx) }()
 			e.publish(e.event("orders"))
 			await(t, "the denial to be logged", func() bool { return log.Has(`"level":"error"`, `"subject":"`+subject) })
 			cancel()

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -50,8 +51,8 @@ func TestRightToAckMayNameTheServersDomain(t *testing.T) {
 	handler := mesh.Config{Role: mesh.RoleHandler}
 	less := e.mesh(handler, userInfo("less"))
 	// Every user passes whose rights the server tells too late.
-	await(t, "a user to be refused who may ack only in another stream", func() bool { return less.CheckRights(t.Context()) != nil })
-	if err := e.mesh(handler).CheckRights(t.Context()); err != nil {
+	await(t, "a user to be refused who may ack only in another stream", func() bool { return engine.Of(less).Topology.CheckRights(t.Context()) != nil })
+	if err := engine.Of(e.mesh(handler)).Topology.CheckRights(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	e.handle(orders(succeed))

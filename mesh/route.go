@@ -2,12 +2,11 @@ package mesh
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
 
-	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/jsonx/jsonfields"
 )
 
@@ -28,7 +27,6 @@ type Route[T any] struct {
 	ofTopic    bool
 	subscribes bool // even if From is not set, which is then an error
 	retention  time.Duration
-	defers     bool // its handler also gets the events that do not decode, with attemptState.undecodable
 }
 
 // RawRoute returns the route of a handler that gets the payload's bytes, whatever their content type. The event type
@@ -49,7 +47,7 @@ func (r Route[T]) topic() Topic[T] {
 }
 
 // Handle makes a subscription whose handler runs at least once for each event of the route; see [Handler]. Give it to
-// [Mesh.Handle] or service.Run. For an effect in Postgres that happens exactly once, use outbox.Handle.
+// service.Run or [Mesh.Handle]. For an effect in Postgres that happens exactly once, use outbox.Handle.
 //
 // A JSON payload must have each field of T, at any depth, except pointers and fields with omitempty or omitzero. A field
 // whose value is null is present, but null has none of a struct's fields. If a field is missing, fn does not run, and the
@@ -58,33 +56,30 @@ func (r Route[T]) topic() Topic[T] {
 //
 // Fields of the payload that T does not have are ignored, so that writers may add some; see also [Payloads].
 func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) Subscription {
-	key := consume.Route{Consumer: route.Consumer, EventType: route.Type}
-	s := Subscription{Name: route.Consumer, routes: map[consume.Route]Handler{key: route.decoding(fn)}}
+	b := Binding{Consumer: route.Consumer, Type: route.Type, From: route.From, Retention: route.retention, Handler: route.decoding(fn)}
 	if route.Codec != Raw {
-		s.reads = reflect.TypeFor[T]()
-		s.codec = route.Codec
+		b.Payload = reflect.TypeFor[T]()
+		b.Codec = route.Codec
 	}
-	s.errs = []error{check.Consumer(route.Consumer), route.topic().checkCodec()}
+	errs := []error{checkConsumer(route.Consumer), route.topic().checkCodec()}
 	if route.Type != AnyType {
-		s.errs = append(s.errs, check.Type("eventType", route.Type))
+		errs = append(errs, checkType("eventType", route.Type))
 	}
 	if fn == nil {
-		s.errs = append(s.errs, check.Errorf("handler", "for %s %s is nil", route.Consumer, route.Type))
+		errs = append(errs, fieldErrorf("handler", "for %s %s is nil", route.Consumer, route.Type))
 	}
-	if from := route.From; route.subscribes || from != (From{}) {
-		s.topics = map[consume.Route]consume.From{key: {Now: from.kind == fromNow, Time: from.at, Retention: route.retention}}
-		s.errs = append(s.errs, from.check(key))
+	if route.subscribes || route.From != (From{}) {
+		errs = append(errs, route.From.Validate(route.Consumer, route.Type))
 		if route.retention != 0 && route.retention < time.Minute {
-			s.errs = append(s.errs, check.Errorf("retention", "of topic %s must be at least 1m, or mesh.Forever, not %s", route.Type, route.retention))
+			errs = append(errs, fieldErrorf("retention", "of topic %s must be at least 1m, or mesh.Forever, not %s", route.Type, route.retention))
 		}
 		if route.Type == AnyType {
-			s.errs = append(s.errs, check.Errorf("eventType", "of subscriber %s must not be AnyType: subscribe to each type by name", route.Consumer))
+			errs = append(errs, fieldErrorf("eventType", "of subscriber %s must not be AnyType: subscribe to each type by name", route.Consumer))
 		}
 	}
-	return s
+	b.Err = errors.Join(errs...)
+	return Subscription{Name: route.Consumer, Binding: b}
 }
-
-func (r *Route[T]) deferErrors() { r.defers = true }
 
 // decoding returns a handler that decodes the payload and calls fn.
 func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler {
@@ -92,13 +87,12 @@ func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler 
 		return raw
 	}
 	return func(ctx context.Context, raw Delivery[[]byte]) error {
-		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, MaxAttempts: raw.MaxAttempts, Redelivered: raw.Redelivered, state: raw.state}
+		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, MaxAttempts: raw.MaxAttempts, Redelivered: raw.Redelivered, Call: raw.Call}
 		var err error
 		if d.Data, err = r.decode(raw); err != nil {
-			d.state.undecodable = Undecodable(d.Data, err)
-		}
-		if err != nil && !r.defers {
-			return d.state.undecodable
+			if err := raw.Call.Undecodable(Undecodable(d.Data, err)); err != nil {
+				return err
+			}
 		}
 		return fn(ctx, d)
 	}
@@ -106,8 +100,8 @@ func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler 
 
 func (r Route[T]) decode(raw Delivery[[]byte]) (data T, err error) {
 	if r.ofTopic || r.Codec != nil {
-		err = r.topic().decode(raw.state.payloads, &raw.Event, &data)
-	} else if err = raw.state.payloads.decode(&raw.Event, raw.Data, &data); err != nil && !jsonfields.IsIncomplete(err) {
+		err = r.topic().decode(raw.Call.Payloads(), &raw.Event, &data)
+	} else if err = raw.Call.Payloads().decode(&raw.Event, raw.Data, &data); err != nil && !jsonfields.IsIncomplete(err) {
 		if mismatch := r.Codec.checkContentType(raw.ContentType); mismatch != nil { // it only explains the failure
 			err = fmt.Errorf("%w; %w", err, mismatch)
 		}

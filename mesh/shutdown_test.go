@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -101,7 +102,7 @@ func TestHandlerThatIsCutOffCountsNoAttempt(t *testing.T) {
 			if o := e.awaitOutcome(ev.ID, 1); !o.Succeeded() || o.RetryCount != 0 {
 				t.Errorf("outcome %+v", o)
 			}
-			if rec := e.record("orders", ev.ID); rec != nil && (rec.Status != mesh.RecordDispatched || rec.RetryCount != 0 || rec.Starts != 0) {
+			if rec := e.record("orders", ev.ID); rec != nil && (rec.Status != meshtype.RecordDispatched || rec.RetryCount != 0 || rec.Starts != 0) {
 				t.Errorf("record %+v", rec)
 			}
 		}

@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh"
 )
 
@@ -43,11 +43,11 @@ func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {
 }
 
 func TestNoTracerWithoutAProvider(t *testing.T) {
-	if bus.Tracer(nil) != nil || bus.Tracer(noop.NewTracerProvider()) != nil {
+	if spans.Tracer(nil) != nil || spans.Tracer(noop.NewTracerProvider()) != nil {
 		t.Error("a tracer for nothing")
 	}
 	_, provider := recorder(t)
-	if bus.Tracer(provider) == nil {
+	if spans.Tracer(provider) == nil {
 		t.Error("no tracer of a provider")
 	}
 }

@@ -1,18 +1,15 @@
 package mesh
 
 import (
+	"context"
+	"errors"
 	"reflect"
-	"slices"
 	"time"
-
-	"jetmesh/internal/engine/consume"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/jsonx/shape"
 )
 
 // A Subscription runs handlers for the events of one or more consumers, which it owns:
 // the outcome of its handler is the event's status. Make one with [Handle], [HandleBatch] or their
-// namesakes in package outbox, and give it to [Mesh.Handle]. [Tap] makes it a listener. Subscriptions of the same name are merged. The zero value of a
+// namesakes in package outbox, and give it to service.Run. [Tap] makes it a listener. Subscriptions of the same name are merged. The zero value of a
 // setting means its default; settings of one subscription that disagree fail at start.
 type Subscription struct {
 	// Name of the subscription and its durable: 1 to 64 of A-Z a-z 0-9 _ -. Default: the
@@ -46,7 +43,7 @@ type Subscription struct {
 	Timeout time.Duration
 	// AckWait is how long the server waits for an ack or a heartbeat before it redelivers; default 10 s, at least 1 s.
 	// Running handlers send a heartbeat every AckWait/3. Once the durable exists, the durable's value applies: change
-	// it with [Mesh.SetSubscription] or jetmesh subs set.
+	// it with `jetmesh subs set`.
 	AckWait time.Duration
 	// Backoff between attempts.
 	Backoff Backoff
@@ -57,8 +54,8 @@ type Subscription struct {
 	// By default each aggregate's events are handled one at a time, in commit order, on any number of processes. Later
 	// events wait in the outbox while one is retrying, postponed or exhausted.
 	//
-	// A deploy may change it: the process that started last decides. What an operator sets with [Mesh.SetSubscription] or
-	// jetmesh subs set stays until the code agrees.
+	// A deploy may change it: the process that started last decides. What an operator sets with `jetmesh subs set`
+	// stays until the code agrees.
 	Unordered bool
 	// AnyDatabase lets processes on different databases share the events, for databases that are interchangeable. Each has
 	// its own inbox, so a redelivered event may take effect in two. Default false: a subscription with transactional
@@ -77,38 +74,30 @@ type Subscription struct {
 	// it.
 	Payloads Payloads
 
-	tap    string          // the name given to [Tap], which its consumers keep if Name changes
-	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
-	codec  *Codec          // with which the handler decodes its payload; nil for JSON
-	routes map[consume.Route]Handler
-	errs   []error
-	atEnd  []func()
-
-	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Handle
-	topics    map[consume.Route]consume.From     // where each subscriber starts in its topic
-	readModel *readModel                         // set instead of routes by outbox.OnReset
-	task      *task                              // set instead of routes by outbox.Client.Recur
-
-	onExhausted map[consume.Route]Handler // see [OnExhausted]
-
-	reads      reflect.Type // the type of the handler's payload; nil if it is raw
-	takesBatch bool
-	builtIn    bool // its handlers are jetmesh's own, and get no middleware
-
-	// addShapes changes the readers and writers of a flow's subscription, whose handler hides their types.
-	addShapes func([]shape.Reader) ([]shape.Reader, []shape.Writer)
+	// Binding is the handler. [Handle] sets it, and a program leaves it alone.
+	Binding Binding
 }
 
-// Invalid returns s with a configuration error, which [Mesh.Run] reports along with any others. It is for packages that
+// A Binding is a handler and the events that it gets, as the engine reads them.
+type Binding struct {
+	Consumer, Type string
+	From           From          // zero unless the consumer subscribes to the published events of Type
+	Retention      time.Duration // of that [Topic]
+	Tap            string        // the name given to [Tap], which its consumers keep if the subscription's Name changes
+
+	Handler     Handler      // decodes the payload, and calls the program's function
+	Payload     reflect.Type // what it decodes into; nil if the payload stays raw
+	Codec       *Codec       // what it decodes with; nil for JSON and for a raw payload
+	Batch       bool         // it was made with [HandleBatch]
+	OnExhausted func(ctx context.Context, d Delivery[[]byte], cause error) error
+
+	Err   error // the declaration's invalid settings
+	Extra any   // what jetmesh's other packages have added, such as the handler's database
+}
+
+// Invalid returns s with a configuration error, which is reported at the start along with any others. It is for packages that
 // build subscriptions from their own settings.
 func (s Subscription) Invalid(err error) Subscription {
-	s.errs = append(slices.Clip(s.errs), err)
-	return s
-}
-
-// AtEnd adds a function that [Mesh.Run] calls when it returns, after the last handler: it releases
-// resources that handlers share, such as connections. A subscription is used by one Run.
-func (s Subscription) AtEnd(fn func()) Subscription {
-	s.atEnd = append(slices.Clip(s.atEnd), fn)
+	s.Binding.Err = errors.Join(s.Binding.Err, err)
 	return s
 }

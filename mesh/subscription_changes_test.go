@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -48,36 +49,36 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 	e.awaitRecord("old", dead.ID, 1)
 	e.awaitDeadLetter()
 	await(t, "the event", func() bool { return h.count() == 1 })
-	if err := m.RenameSubscription(t.Context(), "old", "new", false); !errors.Is(err, mesh.ErrInUse) {
+	if err := engine.Of(m).Registry.RenameSubscription(t.Context(), "old", "new", false); !errors.Is(err, meshtype.ErrInUse) {
 		t.Fatalf("while it is consumed: %v", err)
 	}
 	p.stop()
 	replay := e.event("orders")
 	replay.Generation = 1
 	e.publishReplay("old", replay)
-	rec := mesh.Record{EventID: replay.ID, Subscription: "old", Consumer: "orders", EventType: ordered, Generation: 1, Status: mesh.RecordReplaying, RetryCount: 4}
-	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
+	rec := meshtype.Record{EventID: replay.ID, Subscription: "old", Consumer: "orders", EventType: ordered, Generation: 1, Status: meshtype.RecordReplaying, RetryCount: 4}
+	if err := engine.Of(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
 		t.Fatal(err)
 	}
 	e.bind(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
 
 	for to, want := range map[string]string{"stock": "there is a subscription stock already", "old": "old already", "a.b": "name must be"} {
-		if err := m.RenameSubscription(t.Context(), "old", to, false); err == nil || !strings.Contains(err.Error(), want) {
+		if err := engine.Of(m).Registry.RenameSubscription(t.Context(), "old", to, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("to %s: %v", to, err)
 		}
 	}
-	if err := m.RenameSubscription(t.Context(), "nobody", "new", false); !errors.Is(err, mesh.ErrNoSubscription) {
+	if err := engine.Of(m).Registry.RenameSubscription(t.Context(), "nobody", "new", false); !errors.Is(err, mesh.ErrNoSubscription) {
 		t.Error(err)
 	}
 	for range 2 { // again, as after a fault
-		if err := m.RenameSubscription(t.Context(), "old", "new", false); err != nil {
+		if err := engine.Of(m).Registry.RenameSubscription(t.Context(), "old", "new", false); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := e.runError(called("old")...); !strings.Contains(err.Error(), "subscription old was renamed to new") {
 		t.Error(err)
 	}
-	s, err := m.Subscription(t.Context(), "new")
+	s, err := engine.Of(m).Registry.Subscription(t.Context(), "new")
 	if err != nil || s.Durable == nil || fmt.Sprint(s.Consumers) != "[orders]" || len(s.Floor.Renames) != 1 || s.Floor.Renames[0].From != "old" {
 		t.Fatalf("got %+v, %v; want a durable for [orders] and one rename from old", s, err)
 	}
@@ -86,12 +87,12 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 			t.Errorf("record %+v, under the old name %+v", r, e.record("old", id))
 		}
 	}
-	open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
+	open, err := engine.Of(m).Ledger.OpenDecisions(t.Context())
 	if err != nil || len(open) != 1 || open[0].Subscription != "new" || open[0].EventID != replay.ID {
 		t.Errorf("decisions %+v: %v", open, err)
 	}
 	for _, name := range []string{"new", "old"} {
-		letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: name}, 10, "")
+		letters, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{Subscription: name}, 10, "")
 		if err != nil || len(letters) != 1 || letters[0].ID != dead.ID {
 			t.Errorf("dead letters of %s: %+v %v", name, letters, err)
 		}
@@ -104,7 +105,7 @@ func TestRenamedSubscriptionGoesOnUnderItsNewName(t *testing.T) {
 	if calls := h.of(replay.ID); calls[0].Subscription != "new" || calls[0].Generation != 1 {
 		t.Errorf("replay %+v", calls[0])
 	}
-	await(t, "the replay's record", func() bool { return e.record("new", replay.ID).Status == mesh.RecordDispatched })
+	await(t, "the replay's record", func() bool { return e.record("new", replay.ID).Status == meshtype.RecordDispatched })
 	if r := e.record("new", replay.ID); r.RetryCount != 4 {
 		t.Errorf("the replay's record %+v", r)
 	}
@@ -121,7 +122,7 @@ func TestSubscriptionIsRenamedByForceWhileItRuns(t *testing.T) {
 	e.publish(e.event("orders"))
 	receive(t, "the first event", h.calls)
 	await(t, "the pull", func() bool { return e.durable("old").NumWaiting > 0 })
-	if err := e.mesh(mesh.Config{}).RenameSubscription(t.Context(), "old", "new", true); err != nil {
+	if err := engine.Of(e.mesh(mesh.Config{})).Registry.RenameSubscription(t.Context(), "old", "new", true); err != nil {
 		t.Fatal(err)
 	}
 	e.handle(named("new", orders(fn)))
@@ -174,7 +175,7 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 			p := e.handle(taking("orders")...)
 			e.awaitRecord("audit", events[2].ID, 1)
 			await(t, "the server to have the acks of the others", func() bool {
-				s, err := m.Subscription(t.Context(), "audit")
+				s, err := engine.Of(m).Registry.Subscription(t.Context(), "audit")
 				return h.count() == 2 && err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == 1
 			})
 			p.stop()
@@ -182,7 +183,7 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 			} else if err := e.runError(taking(c.consumers...)...); !strings.Contains(err.Error(), "jetmesh subs filter audit --subscribers "+strings.Join(slices.Sorted(slices.Values(c.consumers)), ",")) {
 				t.Error(err)
 			}
-			again, err := m.RefilterSubscription(t.Context(), "audit", c.consumers, mesh.RefilterOptions{KeepPlace: c.keep})
+			again, err := engine.Of(m).Registry.RefilterSubscription(t.Context(), "audit", c.consumers, meshtype.RefilterOptions{KeepPlace: c.keep})
 			if err != nil || again != c.again {
 				t.Errorf("%d messages run again, want %d: %v", again, c.again, err)
 			}
@@ -195,7 +196,7 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 				parked = 1
 			}
 			await(t, "the durable to come to the end", func() bool {
-				s, err := m.Subscription(t.Context(), "audit")
+				s, err := engine.Of(m).Registry.Subscription(t.Context(), "audit")
 				return err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == parked
 			})
 			calls := make([]string, len(events))
@@ -216,7 +217,7 @@ func TestConsumersOfAnotherOwnerAreNotTaken(t *testing.T) {
 	e.bind(orders(nothing))
 	e.bind(named("audit", mesh.Handle(mesh.RawRoute("stock", ordered), nothing)))
 	for _, durables := range []string{"there", "deleted"} {
-		_, err := m.RefilterSubscription(t.Context(), "audit", []string{"stock", "orders"}, mesh.RefilterOptions{})
+		_, err := engine.Of(m).Registry.RefilterSubscription(t.Context(), "audit", []string{"stock", "orders"}, meshtype.RefilterOptions{})
 		if err == nil || !strings.Contains(err.Error(), "jetmesh subs move orders ") {
 			t.Errorf("durables %s: %v", durables, err)
 		}
@@ -224,14 +225,14 @@ func TestConsumersOfAnotherOwnerAreNotTaken(t *testing.T) {
 			e.deleteDurable("own_orders")
 		}
 	}
-	if _, err := m.RefilterSubscription(t.Context(), "audit", []string{"a.b", ""}, mesh.RefilterOptions{}); len(problems(t, err)) != 2 {
+	if _, err := engine.Of(m).Registry.RefilterSubscription(t.Context(), "audit", []string{"a.b", ""}, meshtype.RefilterOptions{}); len(problems(t, err)) != 2 {
 		t.Error(err)
 	}
-	if _, err := m.RefilterSubscription(t.Context(), "audit", nil, mesh.RefilterOptions{}); len(problems(t, err)) != 1 {
+	if _, err := engine.Of(m).Registry.RefilterSubscription(t.Context(), "audit", nil, meshtype.RefilterOptions{}); len(problems(t, err)) != 1 {
 		t.Error(err)
 	}
 	// What is dropped is free.
-	if _, err := m.RefilterSubscription(t.Context(), "audit", []string{"mail"}, mesh.RefilterOptions{}); err != nil {
+	if _, err := engine.Of(m).Registry.RefilterSubscription(t.Context(), "audit", []string{"mail"}, meshtype.RefilterOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	e.bind(mesh.Handle(mesh.RawRoute("stock", ordered), nothing))
@@ -248,26 +249,26 @@ func TestRemovedSubscriptionIsFreeAndKeepsItsPlace(t *testing.T) {
 	ev := e.event("orders")
 	e.awaitSettled("orders", e.publish(ev))
 	await(t, "the pull", func() bool { return e.durable("orders").NumWaiting > 0 })
-	if err := m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{}); !errors.Is(err, mesh.ErrInUse) || e.durable("orders") == nil {
+	if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{}); !errors.Is(err, meshtype.ErrInUse) || e.durable("orders") == nil {
 		t.Fatalf("while it is consumed: %v", err)
 	}
 	p.stop()
-	if err := m.RemoveSubscription(t.Context(), "nobody", mesh.RemoveOptions{}); !errors.Is(err, mesh.ErrNoSubscription) {
+	if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), "nobody", meshtype.RemoveOptions{}); !errors.Is(err, mesh.ErrNoSubscription) {
 		t.Error(err)
 	}
-	remove := func(name string, o mesh.RemoveOptions) {
+	remove := func(name string, o meshtype.RemoveOptions) {
 		t.Helper()
-		if err := m.RemoveSubscription(t.Context(), name, o); err != nil {
+		if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), name, o); err != nil {
 			t.Fatal(err)
 		}
 	}
-	remove("orders", mesh.RemoveOptions{})
-	s, err := m.Subscription(t.Context(), "orders")
+	remove("orders", meshtype.RemoveOptions{})
+	s, err := engine.Of(m).Registry.Subscription(t.Context(), "orders")
 	if err != nil || s.Durable != nil || s.Floor.Seq != 1 {
 		t.Fatalf("got %+v, %v; want no durable and a checkpoint at 1", s, err)
 	}
 	e.bind(named("other", orders(nothing))) // its consumer
-	remove("other", mesh.RemoveOptions{Forget: true})
+	remove("other", meshtype.RemoveOptions{Forget: true})
 	for _, calls := range []int{1, 2} {
 		p := e.handle(orders(fn))
 		next := e.event("orders")
@@ -278,14 +279,14 @@ func TestRemovedSubscriptionIsFreeAndKeepsItsPlace(t *testing.T) {
 			t.Errorf("%d calls for the first event, want %d", n, calls)
 		}
 		p.stop()
-		remove("orders", mesh.RemoveOptions{Forget: true})
+		remove("orders", meshtype.RemoveOptions{Forget: true})
 	}
-	if _, err := m.Subscription(t.Context(), "orders"); !errors.Is(err, mesh.ErrNoSubscription) {
+	if _, err := engine.Of(m).Registry.Subscription(t.Context(), "orders"); !errors.Is(err, mesh.ErrNoSubscription) {
 		t.Error(err)
 	}
 	// By force; the process that still runs makes it again.
 	e.handleOn(e.mesh(often), orders(fn))
 	await(t, "the pull", func() bool { c := e.durable("orders"); return c != nil && c.NumWaiting > 0 })
-	remove("orders", mesh.RemoveOptions{Force: true})
+	remove("orders", meshtype.RemoveOptions{Force: true})
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
 }

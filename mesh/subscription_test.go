@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -129,7 +130,7 @@ func TestOneSubscriptionOwnsSeveralConsumers(t *testing.T) {
 			t.Errorf("consumer %s at %s, want %s at audit", got.Consumer, got.Subscription, consumer)
 		}
 	}
-	owners, err := e.mesh(mesh.Config{}).Owners(t.Context())
+	owners, err := engine.Of(e.mesh(mesh.Config{})).Registry.Owners(t.Context())
 	if diff := cmp.Diff(map[string]string{"orders": "own_audit", "stock": "own_audit", "mail": "own_audit"}, owners); diff != "" || err != nil {
 		t.Error(err, diff)
 	}
@@ -232,7 +233,7 @@ func TestMeshRunsOnce(t *testing.T) {
 	e := start(t)
 	m := e.mesh(mesh.Config{})
 	e.handleOn(m, mesh.Handle(mesh.RawRoute("orders", ordered), nothing)).stop()
-	if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "Run called twice") {
+	if err := engine.Of(m).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "Run called twice") {
 		t.Errorf("second Run: %v", err)
 	}
 	defer func() {

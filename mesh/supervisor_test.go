@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -71,7 +72,7 @@ func TestSubscriptionWaitsForItsStream(t *testing.T) {
 			t.Fatal("Run has ended")
 		default:
 		}
-		if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
+		if err := engine.Of(e.mesh(mesh.Config{})).Topology.ApplyTopology(t.Context(), small); err != nil {
 			t.Fatal(err)
 		}
 		events := e.publishMany(3, "orders") // of numbers below the old checkpoint
@@ -161,7 +162,7 @@ func TestRunEndsWhenItsConnectionIsClosedForGood(t *testing.T) {
 		m := e.mesh(mesh.Config{})
 		m.Handle(with(unordered(mesh.Handle(mesh.RawRoute(consumer, ordered), g.handle)), func(s *mesh.Subscription) { s.Concurrency = 1 }))
 		ended := make(chan error, 1)
-		go func() { ended <- m.Run(context.Background()) }()
+		go func() { ended <- engine.Of(m).Run(context.Background()) }()
 		await(t, "the durable", func() bool { return e.durable(consumer) != nil })
 		if c.busy {
 			e.publishMany(5, consumer)
@@ -195,7 +196,7 @@ func TestClosedConnectionIsMadeAgainAndDeliveryGoesOn(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- mesh.KeepConnected(ctx,
+		ended <- engine.KeepConnected(ctx,
 			func() (*nats.Conn, error) {
 				if made.Add(1) == 2 {
 					return nil, errors.New("not yet")
@@ -209,7 +210,7 @@ func TestClosedConnectionIsMadeAgainAndDeliveryGoesOn(t *testing.T) {
 				}
 				m.Handle(unordered(orders(fn)))
 				now.Store(nc)
-				return m.Run(ctx)
+				return engine.Of(m).Run(ctx)
 			})
 	}()
 	for life := range 3 {
@@ -230,11 +231,11 @@ func TestClosedConnectionIsMadeAgainAndDeliveryGoesOn(t *testing.T) {
 		t.Errorf("%v after %d connections", err, made.Load())
 	}
 
-	if err := mesh.KeepConnected(t.Context(), func() (*nats.Conn, error) { return nil, errBoom }, nil); !errors.Is(err, errBoom) {
+	if err := engine.KeepConnected(t.Context(), func() (*nats.Conn, error) { return nil, errBoom }, nil); !errors.Is(err, errBoom) {
 		t.Errorf("the first connection fails: %v", err)
 	}
 	var nc *nats.Conn
-	err := mesh.KeepConnected(t.Context(), func() (_ *nats.Conn, err error) { nc, err = e.connect(); return nc, err },
+	err := engine.KeepConnected(t.Context(), func() (_ *nats.Conn, err error) { nc, err = e.connect(); return nc, err },
 		func(context.Context, *nats.Conn) error { return errBoom })
 	if !errors.Is(err, errBoom) || !nc.IsClosed() {
 		t.Errorf("run fails: %v, connection closed: %v", err, nc.IsClosed())
@@ -305,7 +306,7 @@ func TestAnswerToALostStreamsMessageAnswersNoOther(t *testing.T) {
 	if err := e.js.DeleteStream(t.Context(), e.EventsStream()); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(e.mesh(mesh.Config{})).Topology.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	if again := e.publish(fresh); again != seq {

@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
-	"jetmesh/mesh"
 )
 
 // Whatever comes, changes and goes, a tally says what a count of all that are there says.
@@ -30,9 +30,9 @@ func TestTallyAgreesWithACount(t *testing.T) {
 			if rapid.IntRange(0, 3).Draw(t, "goes") > 0 {
 				c := view.Counted{TallyKey: view.TallyKey{
 					Subscription: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "subscription"), Consumer: "orders", Type: rapid.SampledFrom([]string{"x", "y"}).Draw(t, "type"),
-					Status: rapid.SampledFrom([]string{mesh.RecordFailed, mesh.RecordSkipped, mesh.RecordDispatched}).Draw(t, "status"),
+					Status: rapid.SampledFrom([]string{meshtype.RecordFailed, meshtype.RecordSkipped, meshtype.RecordDispatched}).Draw(t, "status"),
 				}, Exhausted: rapid.Bool().Draw(t, "exhausted"), UpdatedAt: time.Unix(int64(rapid.IntRange(1, 5).Draw(t, "at")), 0)}
-				c.Exhausted = c.Exhausted && c.Status == mesh.RecordFailed
+				c.Exhausted = c.Exhausted && c.Status == meshtype.RecordFailed
 				tally.Add(c)
 				there[i] = c
 			}

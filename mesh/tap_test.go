@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -18,7 +19,7 @@ func TestTapOwnsAConsumerForEachSource(t *testing.T) {
 	t.Parallel()
 	m := start(t).mesh(mesh.Config{})
 	long := strings.Repeat("n", 64)
-	err := m.Place(t.Context(), orders(nothing), listen("analytics", "orders", nothing), listen("analytics", "stock", nothing), listen(long, "orders", nothing))
+	err := engine.Of(m).Place(t.Context(), orders(nothing), listen("analytics", "orders", nothing), listen("analytics", "stock", nothing), listen(long, "orders", nothing))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +27,7 @@ func TestTapOwnsAConsumerForEachSource(t *testing.T) {
 		"orders": "own_orders", "analytics-on-orders": "own_analytics", "analytics-on-stock": "own_analytics",
 		"nnnnnnnnnnnnnnnnnnnnn-on-orders-69bf972519ad3334": "own_" + long,
 	}
-	owners, err := m.Owners(t.Context())
+	owners, err := engine.Of(m).Registry.Owners(t.Context())
 	if diff := cmp.Diff(want, owners); err != nil || diff != "" {
 		t.Error(err, diff)
 	}

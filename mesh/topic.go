@@ -3,9 +3,11 @@ package mesh
 import (
 	"fmt"
 	"math"
+	"reflect"
 	"time"
 
 	"jetmesh/internal/jsonx/jsonfields"
+	"jetmesh/internal/jsonx/shape"
 )
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
@@ -92,4 +94,15 @@ func (t Topic[T]) decode(rules *Payloads, e *Event, into *T) error {
 		return err
 	}
 	return t.Codec.decode(payload, into)
+}
+
+// Shape describes the topic's payloads, for the checks of package contracttest.
+func (t Topic[T]) Shape() shape.Writer {
+	w := shape.Writer{Type: t.Type, AggregateType: t.AggregateType}
+	if t.Codec == nil {
+		return w.Of(reflect.TypeFor[T]())
+	}
+	w.ContentType = t.Codec.contentType
+	w.Unknown = shape.Codec
+	return w
 }

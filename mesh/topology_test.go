@@ -17,6 +17,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -58,12 +60,12 @@ func meshOn(t *testing.T, url string, cfg mesh.Config, opts ...nats.Option) *mes
 func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 	t.Parallel()
 	m := natsMesh(t, natsd.Config{})
-	missing := m.VerifyTopology(t.Context(), mesh.Topology{})
+	missing := engine.Of(m).Topology.VerifyTopology(t.Context(), mesh.Topology{})
 	if got := differing(missing); len(got) != 15 || got["MESH_EVENTS"] != "it does not exist" {
 		t.Errorf("before: %v", missing)
 	}
 	topology := mesh.Topology{MaxBytes: 1 << 20, MaxDeadBytes: 2 << 20, MaxLedger: 3 << 20, DedupeWindow: 5 * time.Minute}
-	if err := m.ApplyTopology(t.Context(), topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), topology); err != nil {
 		t.Fatal(err)
 	}
 	made := streamConfigs(t, m)
@@ -96,7 +98,7 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 	}
 	// The same sizes, and sizes left open, find nothing to do and nothing to complain of.
 	for _, again := range []mesh.Topology{topology, {}, {MaxBytes: 1 << 20}} {
-		if err := errors.Join(m.ApplyTopology(t.Context(), again), m.VerifyTopology(t.Context(), again)); err != nil {
+		if err := errors.Join(engine.Of(m).Topology.ApplyTopology(t.Context(), again), engine.Of(m).Topology.VerifyTopology(t.Context(), again)); err != nil {
 			t.Errorf("applying and verifying %+v again: got %v, want no error", again, err)
 		}
 	}
@@ -120,7 +122,7 @@ func TestStreamsAllowMoreConsumersThanTheServerDoes(t *testing.T) {
 		}
 		return 2
 	}
-	if err := m.ApplyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	if n := allowed(); n != 2 {
@@ -138,7 +140,7 @@ func TestStreamsAllowMoreConsumersThanTheServerDoes(t *testing.T) {
 	if n := allowed(); n != 1 {
 		t.Fatalf("a stream without the setting allows %d consumers: this test shows nothing", n)
 	}
-	if err := m.ApplyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	if n := allowed(); n != 2 {
@@ -151,7 +153,7 @@ func TestStreamsAllowMoreConsumersThanTheServerDoes(t *testing.T) {
 	const account = `accounts { A { jetstream: { max_file: 1GB, max_consumers: 5 }, users = [ {user: a, password: p} ] } }`
 	m = natsMesh(t, natsd.Config{ConfigText: []byte(account)}, nats.UserInfo("a", "p"))
 	for range 2 {
-		if err := m.ApplyTopology(t.Context(), small); err != nil {
+		if err := engine.Of(m).Topology.ApplyTopology(t.Context(), small); err != nil {
 			t.Errorf("the account allows fewer: %v", err)
 		}
 	}
@@ -164,13 +166,13 @@ func TestTopologyIsAppliedByManyProcessesAtOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range errs {
 		m := meshOn(t, s.URL(), mesh.Config{})
-		all.Go(func() { errs[i] = m.ApplyTopology(t.Context(), small) })
+		all.Go(func() { errs[i] = engine.Of(m).Topology.ApplyTopology(t.Context(), small) })
 	}
 	all.Wait()
 	if err := errors.Join(errs...); err != nil {
 		t.Error(err)
 	}
-	if err := meshOn(t, s.URL(), mesh.Config{}).VerifyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(meshOn(t, s.URL(), mesh.Config{})).Topology.VerifyTopology(t.Context(), small); err != nil {
 		t.Error(err)
 	}
 }
@@ -181,7 +183,7 @@ func differing(err error) map[string]string {
 	var walk func(error)
 	walk = func(err error) {
 		switch e := err.(type) {
-		case *mesh.TopologyError:
+		case *meshtype.TopologyError:
 			got[e.Stream] = strings.Join(e.Fields, "; ")
 		case interface{ Unwrap() []error }:
 			for _, part := range e.Unwrap() {
@@ -251,7 +253,7 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 		{failures, func(c *config) { c.DenyDelete = false }, "deny_delete is false, want true"},
 	} {
 		topology := mesh.Topology{MaxBytes: 4 << 20, MaxDeadBytes: 2 << 20, MaxLedger: 2 << 20, DedupeWindow: 3 * time.Minute}
-		if err := m.ApplyTopology(t.Context(), topology); err != nil {
+		if err := engine.Of(m).Topology.ApplyTopology(t.Context(), topology); err != nil {
 			t.Fatal(err)
 		}
 		name := strings.ToUpper(prefix) + c.stream
@@ -272,8 +274,8 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 		before := streamConfigs(t, m)
 		want := map[string]string{name: strings.ReplaceAll(c.want, "X.", prefix+".")}
 		for what, err := range map[string]error{
-			"apply":  m.ApplyTopology(t.Context(), topology),
-			"verify": m.VerifyTopology(t.Context(), topology),
+			"apply":  engine.Of(m).Topology.ApplyTopology(t.Context(), topology),
+			"verify": engine.Of(m).Topology.VerifyTopology(t.Context(), topology),
 		} {
 			if diff := cmp.Diff(want, differing(err)); diff != "" {
 				t.Errorf("%s: %s", what, diff)
@@ -297,7 +299,7 @@ func TestSealedStreamIsNamed(t *testing.T) {
 	if _, err := e.js.UpdateStream(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
-	if got := differing(m.ApplyTopology(t.Context(), small)); !strings.Contains(got["MESH_DEAD"], "sealed is true, want false") {
+	if got := differing(engine.Of(m).Topology.ApplyTopology(t.Context(), small)); !strings.Contains(got["MESH_DEAD"], "sealed is true, want false") {
 		t.Errorf("got differences %v, want MESH_DEAD reported as sealed", got)
 	}
 }
@@ -305,7 +307,7 @@ func TestSealedStreamIsNamed(t *testing.T) {
 func TestAllStreamsThatDifferAreNamedAtOnce(t *testing.T) {
 	t.Parallel()
 	m := natsMesh(t, natsd.Config{})
-	if err := m.ApplyTopology(t.Context(), small); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	other := mesh.Topology{Replicas: 3, MaxBytes: 1 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 1 << 20}
@@ -326,10 +328,10 @@ func TestAllStreamsThatDifferAreNamedAtOnce(t *testing.T) {
 		"MESH_HOOKS":            "num_replicas is 1, want 3",
 		"MESH_WEBHOOK_FAILURES": "num_replicas is 1, want 3",
 	}
-	if diff := cmp.Diff(want, differing(m.VerifyTopology(t.Context(), other))); diff != "" {
+	if diff := cmp.Diff(want, differing(engine.Of(m).Topology.VerifyTopology(t.Context(), other))); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
-	if got := problems(t, m.ApplyTopology(t.Context(), mesh.Topology{Replicas: 2})); len(got) != 1 || got[0] != "replicas" {
+	if got := problems(t, engine.Of(m).Topology.ApplyTopology(t.Context(), mesh.Topology{Replicas: 2})); len(got) != 1 || got[0] != "replicas" {
 		t.Errorf("2 replicas: %q", got)
 	}
 }
@@ -356,7 +358,7 @@ func TestServerThatCannotCarryAMeshIsRefused(t *testing.T) {
 	} {
 		c.m.Handle(mesh.Handle(mesh.RawRoute("orders", ordered), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 		for what, err := range map[string]error{
-			"apply": c.m.ApplyTopology(t.Context(), small), "verify": c.m.VerifyTopology(t.Context(), small), "Run": c.m.Run(t.Context()),
+			"apply": engine.Of(c.m).Topology.ApplyTopology(t.Context(), small), "verify": engine.Of(c.m).Topology.VerifyTopology(t.Context(), small), "Run": engine.Of(c.m).Run(t.Context()),
 		} {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s, %s: %v, want %q", name, what, err, c.want)
@@ -376,7 +378,7 @@ func TestPrefixKeepsTwoMeshesOnOneServerApart(t *testing.T) {
 	for _, prefix := range []string{"", "shop2"} {
 		m := meshOn(t, s.URL(), mesh.Config{Prefix: prefix})
 		e := &env{t: t, Names: m.Names, js: m.JetStream()}
-		if err := m.ApplyTopology(t.Context(), small); err != nil {
+		if err := engine.Of(m).Topology.ApplyTopology(t.Context(), small); err != nil {
 			t.Fatal(err)
 		}
 		h, fn := script()

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -17,8 +19,8 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	m := e.mesh(mesh.Config{})
-	view := mesh.NewView(m)
-	if _, fresh := view.Summarize(mesh.RecordFilter{}); !fresh.Stale || !fresh.AsOf.IsZero() {
+	view := engine.NewView(m)
+	if _, fresh := view.Summarize(meshtype.RecordFilter{}); !fresh.Stale || !fresh.AsOf.IsZero() {
 		t.Errorf("a view that read nothing says %+v", fresh)
 	}
 	// Some records before the view runs, some while it does.
@@ -46,24 +48,24 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 	ended := make(chan struct{})
 	go func() { defer close(ended); view.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-ended })
-	await(t, "the view to be fresh", func() bool { _, fresh := view.Summarize(mesh.RecordFilter{}); return !fresh.Stale })
+	await(t, "the view to be fresh", func() bool { _, fresh := view.Summarize(meshtype.RecordFilter{}); return !fresh.Stale })
 	publish(4, "dead")
 	await(t, "a fresh summary", func() bool {
-		groups, fresh := view.Summarize(mesh.RecordFilter{})
+		groups, fresh := view.Summarize(meshtype.RecordFilter{})
 		return len(groups) == 1 && groups[0].Total == 7 && !fresh.Stale
 	})
-	groups, _ := view.Summarize(mesh.RecordFilter{})
-	if g := groups[0]; g.Retryable != 3 || g.Exhausted != 4 || g.Consumer != "orders" || g.Status != mesh.RecordFailed || g.LastUpdatedAt.IsZero() {
+	groups, _ := view.Summarize(meshtype.RecordFilter{})
+	if g := groups[0]; g.Retryable != 3 || g.Exhausted != 4 || g.Consumer != "orders" || g.Status != meshtype.RecordFailed || g.LastUpdatedAt.IsZero() {
 		t.Errorf("got group %+v, want orders failed with 3 retryable, 4 exhausted and an update time", g)
 	}
-	if groups, _ := view.Summarize(mesh.RecordFilter{AggregateID: "alive"}); len(groups) != 1 || groups[0].Total != 3 {
+	if groups, _ := view.Summarize(meshtype.RecordFilter{AggregateID: "alive"}); len(groups) != 1 || groups[0].Total != 3 {
 		t.Errorf("got groups %+v, want one with a total of 3", groups)
 	}
 	// Pages, the latest first, each record once.
 	seen := map[string]bool{}
 	cursor, last := "", ""
 	for pages := 0; ; pages++ {
-		page, next, _, err := view.List(mesh.RecordFilter{Consumer: "orders"}, 2, cursor)
+		page, next, _, err := view.List(meshtype.RecordFilter{Consumer: "orders"}, 2, cursor)
 		if err != nil || len(page) > 2 || pages > 4 {
 			t.Fatalf("page %d = %v, %v; want at most 2 records and at most 4 pages", pages, page, err)
 		}
@@ -86,13 +88,13 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 		limit  int
 		cursor string
 	}{{0, ""}, {201, ""}, {10, "%%"}, {10, "YWJj"}} {
-		if _, _, _, err := view.List(mesh.RecordFilter{}, c.limit, c.cursor); err == nil {
+		if _, _, _, err := view.List(meshtype.RecordFilter{}, c.limit, c.cursor); err == nil {
 			t.Errorf("limit %d, cursor %q were accepted", c.limit, c.cursor)
 		}
 	}
 	// A server that is away makes it stale, and it says so.
 	m.Conn().Close()
-	await(t, "the view to be stale", func() bool { _, fresh := view.Summarize(mesh.RecordFilter{}); return fresh.Stale })
+	await(t, "the view to be stale", func() bool { _, fresh := view.Summarize(meshtype.RecordFilter{}); return fresh.Stale })
 }
 
 func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
@@ -107,9 +109,9 @@ func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
 		e.publish(ev)
 		e.awaitOutcome(ev.ID, 1)
 	}
-	var got []mesh.DeadLetter
+	var got []meshtype.DeadLetter
 	for cursor := ""; ; {
-		page, next, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 3, cursor)
+		page, next, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 3, cursor)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,23 +129,23 @@ func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
 			t.Errorf("got dead letter %+v, want aggregate %d of orders with one failed attempt and its error", d, n-1-i)
 		}
 	}
-	if page, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Consumer: "bills"}, 3, ""); err != nil || len(page) != 0 {
+	if page, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{Consumer: "bills"}, 3, ""); err != nil || len(page) != 0 {
 		t.Errorf("of another consumer: %v, %v", page, err)
 	}
-	shown, err := m.DeadLetter(t.Context(), got[0].Seq)
+	shown, err := engine.Of(m).DeadLetters.DeadLetter(t.Context(), got[0].Seq)
 	if err != nil || len(shown.Payload) == 0 || shown.ID != got[0].ID {
 		t.Errorf("got %+v, %v; want event %s with its payload", shown, err, got[0].ID)
 	}
-	if err := m.DiscardDeadLetter(t.Context(), got[0].Seq); err != nil {
+	if err := engine.Of(m).DeadLetters.DiscardDeadLetter(t.Context(), got[0].Seq); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.DeadLetter(t.Context(), got[0].Seq); !errors.Is(err, mesh.ErrNoDeadLetter) {
+	if _, err := engine.Of(m).DeadLetters.DeadLetter(t.Context(), got[0].Seq); !errors.Is(err, meshtype.ErrNoDeadLetter) {
 		t.Errorf("after discarding: %v", err)
 	}
-	if err := m.DiscardDeadLetter(t.Context(), got[0].Seq); !errors.Is(err, mesh.ErrNoDeadLetter) {
+	if err := engine.Of(m).DeadLetters.DiscardDeadLetter(t.Context(), got[0].Seq); !errors.Is(err, meshtype.ErrNoDeadLetter) {
 		t.Errorf("discarded twice: %v", err)
 	}
-	if page, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Consumer: "orders", Type: got[1].Type}, 200, ""); err != nil || len(page) != n-1 {
+	if page, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{Consumer: "orders", Type: got[1].Type}, 200, ""); err != nil || len(page) != n-1 {
 		t.Errorf("%d left, %v", len(page), err)
 	}
 }
@@ -154,18 +156,18 @@ func TestViewTellsARemovedOwnerEndpointFromAQueue(t *testing.T) {
 	owner := func(name, consumer string) mesh.Subscription {
 		return with(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), nothing), func(s *mesh.Subscription) { s.Name = name })
 	}
-	if err := m.Place(t.Context(), owner("hook_owner", "orders")); err != nil {
+	if err := engine.Of(m).Place(t.Context(), owner("hook_owner", "orders")); err != nil {
 		t.Fatal(err)
 	}
-	view := mesh.NewView(m)
+	view := engine.NewView(m)
 	ended := make(chan struct{})
 	go func() { defer close(ended); view.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 	await(t, "the view to list the durables", func() bool { return !view.IsQueue("hook_owner") })
-	if err := m.RemoveSubscription(t.Context(), "hook_owner", mesh.RemoveOptions{Force: true, Forget: true}); err != nil {
+	if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), "hook_owner", meshtype.RemoveOptions{Force: true, Forget: true}); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Place(t.Context(), owner("hook_later", "stock"), owner("mail", "mail")); err != nil {
+	if err := engine.Of(m).Place(t.Context(), owner("hook_later", "stock"), owner("mail", "mail")); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the view to list the durables again", func() bool { return !view.IsQueue("hook_later") })

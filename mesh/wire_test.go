@@ -16,7 +16,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 )
@@ -233,7 +232,7 @@ func nameOf(s string) error {
 }
 
 func TestHeaderBufferKeepsNothingOfTheEventBefore(t *testing.T) {
-	var buffer sibling.HeaderBuffer
+	var buffer wire.HeaderBuffer
 	for _, e := range []mesh.Event{
 		{ID: "a", Consumer: "orders", Type: "order.created", IdempotencyKey: "k:1", Generation: 2, Headers: map[string]string{"x-shop": "7"}},
 		{ID: "b", Consumer: "mail", Type: "sent"},

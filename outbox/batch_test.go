@@ -14,8 +14,8 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
@@ -46,7 +46,7 @@ func TestFailedBatchIsSplitUntilTheBadEventIsAlone(t *testing.T) {
 			if !strings.HasPrefix(log.String(), "[[0 1 2 3 4 5 6 7] ") {
 				t.Errorf("the calls were %s, want the first with all events in stream order", &log)
 			}
-			promtest.Await(t, m.Collector(), map[string]float64{
+			promtest.Await(t, engine.Of(m).Collector(), map[string]float64{
 				`jetmesh_handler_batch_size{subscription="orders"}`:         7,
 				`jetmesh_handler_batch_splits_total{subscription="orders"}`: 3,
 				`jetmesh_handler_slots{subscription="orders"}`:              4,
@@ -126,7 +126,7 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 	} {
 		sub := batched
 		change(&sub)
-		if err := meshaccess.Private.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
+		if err := engine.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want %q", err, want)
 		}
 	}
@@ -135,8 +135,8 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 func TestBatchHandlerHasTheShapeOfOneEvent(t *testing.T) {
 	t.Parallel()
 	type order struct{ Total int }
-	single, _ := meshaccess.Private.Shapes(mesh.Handle(mesh.Route[order]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Delivery[order]) error { return nil }))
-	batched, _ := meshaccess.Private.Shapes(outbox.HandleBatch(outbox.New(nil), mesh.Route[order]{Consumer: "orders", Type: "order.created"}, func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }))
+	single, _ := engine.Shapes(mesh.Handle(mesh.Route[order]{Consumer: "orders", Type: "order.created"}, func(context.Context, mesh.Delivery[order]) error { return nil }))
+	batched, _ := engine.Shapes(outbox.HandleBatch(outbox.New(nil), mesh.Route[order]{Consumer: "orders", Type: "order.created"}, func(context.Context, pgx.Tx, mesh.Batch[order]) error { return nil }))
 	if !reflect.DeepEqual(single, batched) {
 		t.Errorf("a batch handler reads %+v, want %+v", batched, single)
 	}

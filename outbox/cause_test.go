@@ -3,7 +3,7 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -156,7 +156,7 @@ func TestEveryDriverSchemaRouteAndBatch(t *testing.T) {
 		}
 		m, stop := env.Handle(subs...)
 		defer stop()
-		must(m.WaitStarted(ctx))
+		must(engine.Of(m).WaitStarted(ctx))
 		for _, c := range cells {
 			must(c.send(ctx))
 		}
@@ -339,7 +339,7 @@ func TestMisusedClientNamesTheRemedy(t *testing.T) {
 		{second(noTx.Write(ctx, db, e)), "is a *sql.DB, which is not a transaction"},
 		{noTx.InTx(ctx, nil), "is a *sql.DB, which is not a transaction"},
 		{outbox.NewSQL(db).WithSchema("No").InTx(ctx, nil), "schema"},
-		{meshaccess.Private.Check([]mesh.Subscription{handlerOf(outbox.NewSQL(nil), mesh.RawRoute("a", "b"), false)}), "give it a pool"},
+		{engine.Check([]mesh.Subscription{handlerOf(outbox.NewSQL(nil), mesh.RawRoute("a", "b"), false)}), "give it a pool"},
 	} {
 		if c.err == nil || !strings.Contains(c.err.Error(), c.want) {
 			t.Errorf("case %d: got %v, want %q", i, c.err, c.want)
@@ -382,7 +382,7 @@ func TestMaxAttemptsCountsTheFirstAttempt(t *testing.T) {
 	other.MaxAttempts = 2
 	for attempts, want := range map[int]string{2: "", 3: "is set twice, to 2 and to 3", -1: "must be between 1 and 1000, not -1"} {
 		sub.MaxAttempts = attempts
-		err := meshaccess.Private.Check([]mesh.Subscription{other, sub})
+		err := engine.Check([]mesh.Subscription{other, sub})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), "maxAttempts of subscriber orders "+want) {
 			t.Errorf("with %d attempts got %v, want %q", attempts, err, want)
 		}

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -37,23 +38,23 @@ const replayInterruptedAfter = time.Minute
 // It returns [mesh.ErrNoDeadLetter] if no dead letter has that sequence. It returns a StateError if the event has been
 // settled since, if it was replayed and has a newer dead letter, or if the subscription no longer exists.
 func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadReplay, error) {
-	letter, err := o.Mesh.DeadLetter(ctx, seq)
+	letter, err := engine.Of(o.Mesh).DeadLetters.DeadLetter(ctx, seq)
 	if err != nil {
 		return DeadReplay{}, err
 	}
 	refuse := func(status, reason string) (DeadReplay, error) {
 		return DeadReplay{}, &StateError{Op: OpReplay, EventID: letter.ID, Status: status, Reason: reason}
 	}
-	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, letter.Subscription)
+	s, err := engine.Of(o.Mesh).Registry.Destination(ctx, letter.Subscription)
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
-		s, err = o.Mesh.Subscription(ctx, s.Floor.RenamedTo)
+		s, err = engine.Of(o.Mesh).Registry.Subscription(ctx, s.Floor.RenamedTo)
 	}
 	// The consumer has moved to another subscription.
-	if err == nil && s.Kind == mesh.KindOwner && letter.Consumer != "" && !slices.Contains(s.Consumers, letter.Consumer) {
+	if err == nil && s.Kind == meshtype.KindOwner && letter.Consumer != "" && !slices.Contains(s.Consumers, letter.Consumer) {
 		var owner string
 		owner, err = o.owner(ctx, letter.Consumer)
 		if owner != "" {
-			s, err = o.Mesh.Subscription(ctx, owner)
+			s, err = engine.Of(o.Mesh).Registry.Subscription(ctx, owner)
 		}
 	}
 	switch {
@@ -74,11 +75,11 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 		letter.Payload, letter.ContentType = row.Payload, row.ContentType
 	}
-	rec, revision, err := o.Mesh.Record(ctx, s.Name, letter.ID)
+	rec, revision, err := engine.Of(o.Mesh).Ledger.Record(ctx, s.Name, letter.ID)
 	if err != nil {
 		return DeadReplay{}, err
 	}
-	owns := s.Kind == mesh.KindOwner
+	owns := s.Kind == meshtype.KindOwner
 	var row Row
 	ours := false
 	if owns && store.CheckUUID("id", letter.ID) == nil {
@@ -101,13 +102,13 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		return DeadReplay{}, err
 	}
 	now := o.Mesh.Now()
-	interrupted := rec != nil && rec.Status == mesh.RecordReplaying &&
+	interrupted := rec != nil && rec.Status == meshtype.RecordReplaying &&
 		(now.Sub(rec.UpdatedAt) > replayInterruptedAfter || a.ID != "" && rec.DecisionID == a.ID)
 	switch {
 	case rec == nil, interrupted:
-	case rec.Status != mesh.RecordFailed && rec.Status != mesh.RecordSkipped:
+	case rec.Status != meshtype.RecordFailed && rec.Status != meshtype.RecordSkipped:
 		return refuse(rec.Status, "")
-	case rec.Generation > letter.Generation && rec.Status == mesh.RecordFailed:
+	case rec.Generation > letter.Generation && rec.Status == meshtype.RecordFailed:
 		return refuse(rec.Status, "the event was replayed since, and failed again: use its later dead letter, or wait for its next attempt")
 	}
 	if ours && row.Status == StatusDispatched {
@@ -144,7 +145,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		next = nextRecord(OpReplay, *next, row.Generation, a, now)
 		switch err := checked.decideAt(ctx, &s, next, revision); {
 		case errors.Is(err, mesh.ErrConflict):
-			return refuse(mesh.RecordReplaying, "")
+			return refuse(meshtype.RecordReplaying, "")
 		case err != nil:
 			return DeadReplay{}, err
 		}
@@ -168,7 +169,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if err := publish(ctx, &s, letter.Event, next); err != nil {
 		return DeadReplay{}, fmt.Errorf("outbox: replay dead letter %d: %w", seq, err)
 	}
-	if err := o.Mesh.DiscardDeadLetter(ctx, seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+	if err := engine.Of(o.Mesh).DeadLetters.DiscardDeadLetter(ctx, seq); err != nil && !errors.Is(err, meshtype.ErrNoDeadLetter) {
 		return done, fmt.Errorf("outbox: the event was replayed, its dead letter stays: %w", err)
 	}
 	return done, nil
@@ -176,12 +177,12 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 
 // checkLetterOfOwner refuses the replay of a copy that a rebuild has superseded, and of an event that was skipped in
 // another outbox, whose row would stay skipped. row is zero if this outbox lacks it.
-func (o Operator) checkLetterOfOwner(ctx context.Context, letter *mesh.DeadLetter, row Row, rec *mesh.Record) error {
+func (o Operator) checkLetterOfOwner(ctx context.Context, letter *meshtype.DeadLetter, row Row, rec *meshtype.Record) error {
 	superseded, err := o.schema().readCopies(ctx, o.db(), &row)
 	if superseded[row.ID] {
 		return errSuperseded(OpReplay, row)
 	}
-	if err != nil || row.ID != "" || letter.Source == "" || rec == nil || rec.Status != mesh.RecordSkipped {
+	if err != nil || row.ID != "" || letter.Source == "" || rec == nil || rec.Status != meshtype.RecordSkipped {
 		return err
 	}
 	own, err := o.schema().Sources(ctx, o.db())
@@ -196,7 +197,7 @@ select exists (select from {{schema}}.outbox where aggregate_id = $1 and seq < $
 
 // admitLostRow reports whether a dead letter without a row here is this outbox's, as after a restore. The relay cannot
 // keep its replay in order, so admitLostRow refuses while an earlier event of the aggregate is unsettled.
-func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lost bool, err error) {
+func (o Operator) admitLostRow(ctx context.Context, letter *meshtype.DeadLetter) (lost bool, err error) {
 	own, err := o.schema().Sources(ctx, o.db())
 	if err != nil || !own.Owns(letter.Source) {
 		return false, err
@@ -214,7 +215,7 @@ func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lo
 }
 
 // publishWithoutRow sends a replay that an ordered owner runs at once.
-func (o checkedOperator) publishWithoutRow(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+func (o checkedOperator) publishWithoutRow(ctx context.Context, to *meshtype.SubscriptionState, e mesh.Event, rec *meshtype.Record) error {
 	e = replayOf(e, to, rec)
 	msg := e.Message(o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), wire.ReplayWithoutRowID(e.ID, to.Name, e.Generation))
 	msg.Header.Set(wire.HeaderAfter, wire.AfterAnything)

@@ -8,8 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -20,8 +21,8 @@ type targetState struct {
 	op             string
 	wantGeneration int // the generation that the caller expects; see [Target]
 	row            Row
-	record         *mesh.Record // nil if the event has no failure record
-	next           *mesh.Record
+	record         *meshtype.Record // nil if the event has no failure record
+	next           *meshtype.Record
 	revision       uint64
 	source         string // the outbox's source id; a copied database has none of its own yet
 	owner          string
@@ -102,7 +103,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) (checkedOpera
 		for i, r := range all {
 			ids[i] = r.ID
 		}
-		records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, owner, ids)
+		records, err := engine.Of(o.Mesh).Ledger.Records(ctx, owner, ids)
 		if err != nil {
 			return checkedOperator{}, err
 		}
@@ -190,7 +191,7 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 	err, known := claims[r.row.Consumer]
 	if !known {
 		var name string
-		if name, err = meshaccess.Engine(o.Mesh).Registry.ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
+		if name, err = engine.Of(o.Mesh).Registry.ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
 			err = errNoOwner
 		}
 		claims[r.row.Consumer] = err
@@ -242,13 +243,13 @@ func (o checkedOperator) decideOwned(ctx context.Context, todo []*targetState) (
 // the event's id, and the relay closes it.
 func (o checkedOperator) storeRecords(ctx context.Context, todo []*targetState, passing bool) ([]ledger.Decision, []error) {
 	if r := todo[0]; r.single {
-		return nil, []error{meshaccess.Engine(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)}
+		return nil, []error{engine.Of(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)}
 	}
 	list := make([]ledger.Recorded, len(todo))
 	for i, r := range todo {
 		list[i] = ledger.Recorded{Record: r.next, Revision: r.revision}
 	}
-	return meshaccess.Engine(o.Mesh).Ledger.DecideMany(ctx, list, passing)
+	return engine.Of(o.Mesh).Ledger.DecideMany(ctx, list, passing)
 }
 
 // updateRows applies the records to their rows, in one statement where possible. all reports whether every row was
@@ -256,7 +257,7 @@ func (o checkedOperator) storeRecords(ctx context.Context, todo []*targetState, 
 func (o checkedOperator) updateRows(ctx context.Context, todo []*targetState) (again []*targetState, all bool) {
 	var moved []string
 	if len(todo) > 0 && !todo[0].single {
-		records := make([]*mesh.Record, len(todo))
+		records := make([]*meshtype.Record, len(todo))
 		for i, r := range todo {
 			records[i] = r.next
 		}

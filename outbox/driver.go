@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 )

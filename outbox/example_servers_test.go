@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -24,7 +25,7 @@ func exampleServers() (db *pgxpool.Pool, nc *nats.Conn, stop func()) {
 	nc = must(mesh.Connect(natsURL))
 	db, drop := exampleOutbox()
 	m := must(mesh.New(nc, mesh.Config{}))
-	check(m.ApplyTopology(ctx, meshtest.Topology))
+	check(engine.Of(m).Topology.ApplyTopology(ctx, meshtest.Topology))
 	relay := must(outbox.NewRelay(db, m, outbox.RelayConfig{}))
 	var running sync.WaitGroup
 	running.Go(func() { check(relay.Run(ctx)) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -42,7 +43,7 @@ func ExampleNewSQL() {
 		done()
 		return nil
 	}))
-	if err := m.Run(ctx); err != nil {
+	if err := engine.Of(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Output: booked: O-1 12

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/service"
@@ -75,7 +76,7 @@ func ExampleOperator() {
 		return nil
 	}))
 	ended := make(chan error, 1)
-	go func() { ended <- m.Run(ctx) }()
+	go func() { ended <- engine.Of(m).Run(ctx) }()
 	box := outbox.New(db)
 	err = box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		_, err := box.Write(ctx, tx, []mesh.Event{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -49,7 +50,7 @@ func ExampleClient_Publish() {
 		fmt.Println(<-heard)
 		end()
 	}()
-	if err := m.Run(ctx); err != nil {
+	if err := engine.Of(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Unordered output:

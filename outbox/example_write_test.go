@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -135,7 +136,7 @@ func ExampleNewRelay() {
 		done()
 		return nil
 	}))
-	if err := errors.Join(m.Run(ctx), <-ended); err != nil {
+	if err := errors.Join(engine.Of(m).Run(ctx), <-ended); err != nil {
 		log.Fatal(err)
 	}
 	// Output: relayed: O-1

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 )
@@ -19,10 +19,10 @@ import (
 //
 // The functions of [Client.WithBeforeHandler] run before fn too. Each call of the handler takes one more round trip.
 func OnExhausted[Tx any](s mesh.Subscription, fn func(ctx context.Context, tx Tx, d mesh.Delivery[[]byte], cause error) error) mesh.Subscription {
-	db, ok := meshaccess.Private.Database(s).(*inbox.DB[Tx])
+	db, ok := engine.Database(s).(*inbox.DB[Tx])
 	if !ok {
 		return s.Invalid(&mesh.FieldError{Field: "onExhausted", Reason: fmt.Sprintf("of subscriber %.80q takes a %s, but its handler does not: "+
 			"make the handler with outbox.Handle and the same type of transaction, or use mesh.OnExhausted", s.Name, reflect.TypeFor[Tx]())})
 	}
-	return meshaccess.Private.OnExhausted(s, inbox.OnExhausted(db, fn))
+	return engine.OnExhaustedInTx(s, inbox.OnExhausted(db, fn))
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"

@@ -9,9 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/mesh/meshtype"
 )
 
 // A FailureGroup counts the events that failed for the same reason, or were skipped after such a failure.
@@ -203,7 +203,7 @@ func countReplaced(ctx context.Context, s Schema, tx pgx.Tx, q Query, groups []F
 // PostponedSince returns the rows among seqs whose handlers have postponed them, by [Row].Seq. Such a row has the status
 // failed, although its last run was no failure. The time is that of its first postponement, or of an earlier failure.
 func (s Schema) PostponedSince(ctx context.Context, db Querier, seqs []int64) (map[int64]time.Time, error) {
-	waits, err := private{}.Waits(ctx, s, db, seqs)
+	waits, err := s.Waits(ctx, db, seqs)
 	if waits == nil {
 		return nil, err
 	}

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
@@ -36,7 +36,7 @@ from {{schema}}.outbox where id = any($1::uuid[]) and (event_type <> '` + flowst
 // may be in another database, so it writes events. It runs before the decision, so that no crash can lose the report.
 // If the decision then fails, the flow gets the event itself, and forgets the report.
 func (o checkedOperator) tellFlows(ctx context.Context, todo []*targetState) error {
-	if sibling.IsClearingAway(ctx) {
+	if flowstate.IsClearingAway(ctx) {
 		return nil
 	}
 	var ids []string
@@ -70,10 +70,10 @@ func (o checkedOperator) tellFlows(ctx context.Context, todo []*targetState) err
 
 // checkSkipOfReport refuses to take an event flow.skipped from its flow, which would then end without a flag. A report
 // that no handler takes, or that is exhausted, may go.
-func checkSkipOfReport(ctx context.Context, op string, row Row, rec *mesh.Record) error {
+func checkSkipOfReport(ctx context.Context, op string, row Row, rec *meshtype.Record) error {
 	isReport := row.Type == flowstate.TypeSkipped && strings.HasPrefix(row.Consumer, flowstate.Consumer(""))
 	isStuck := row.ErrorCode == mesh.CodeNoHandler || rec != nil && rec.Exhausted
-	if op != OpSkip && op != OpDispatch || !isReport || isStuck || sibling.IsClearingAway(ctx) {
+	if op != OpSkip && op != OpDispatch || !isReport || isStuck || flowstate.IsClearingAway(ctx) {
 		return nil
 	}
 	return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: fmt.Sprintf(
@@ -83,7 +83,7 @@ func checkSkipOfReport(ctx context.Context, op string, row Row, rec *mesh.Record
 // mayRunFlows is false for a consumer that is only named like that of a flow, if its readers show that: a flow reads each
 // awaited topic from now. In doubt it is true, because a stray flow.skipped fails visibly, and a missing one does not.
 func (o Operator) mayRunFlows(ctx context.Context, subscription, consumer string) (bool, error) {
-	data, _, _, err := meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket.Get(ctx, floors.Readers.Key(subscription))
+	data, _, _, err := engine.Of(o.Mesh).Registry.Checkpoints.Bucket.Get(ctx, floors.Readers.Key(subscription))
 	if err != nil {
 		return false, fmt.Errorf("outbox: look up what subscription %s reads: %w", subscription, err)
 	}

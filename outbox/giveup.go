@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/retry"
@@ -175,7 +174,7 @@ func (s skipSweep) run(ctx context.Context, first, last int64, withFailed bool) 
 		for i, id := range published {
 			targets[i] = Target{ID: id, Generation: AnyGeneration}
 		}
-		for _, r := range s.DecideMany(sibling.ClearingAway(ctx), OpSkip, targets, s.action) {
+		for _, r := range s.DecideMany(flowstate.ClearingAway(ctx), OpSkip, targets, s.action) {
 			if r.Err == nil {
 				s.done.Published++
 			} else if !Refused(r.Err) { // a refusal means that the event was settled meanwhile

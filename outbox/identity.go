@@ -8,9 +8,11 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/relay"
 )
 
 // Sources are the ids that identify an outbox in messages.
@@ -121,18 +123,23 @@ func (o Operator) checkIfReadable(ctx context.Context) (checkedOperator, error) 
 
 // checkForDeadLetter checks only a new decision for an owner. A webhook queue's dead letter needs no database, and an interrupted
 // replay was checked when it began.
-func (o Operator) checkForDeadLetter(ctx context.Context, to *mesh.SubscriptionState, interrupted bool) (checkedOperator, error) {
-	if to.Kind != mesh.KindOwner || interrupted {
+func (o Operator) checkForDeadLetter(ctx context.Context, to *meshtype.SubscriptionState, interrupted bool) (checkedOperator, error) {
+	if to.Kind != meshtype.KindOwner || interrupted {
 		return checkedOperator{o}, nil
 	}
 	return o.checkIfReadable(ctx)
 }
 
-// refuseReplaced is checkIfReadable for a caller whose steps are in another package.
-func (o Operator) refuseReplaced(ctx context.Context) error {
+// RefuseReplaced is checkIfReadable for a caller whose steps are in another package.
+func (o Operator) RefuseReplaced(ctx context.Context) error {
 	_, err := o.checkIfReadable(ctx)
 	return err
 }
 
 // in returns the operator of another database on the same mesh.
 func (o Operator) in(d Database) Operator { return Operator{DB: d.DB, Mesh: o.Mesh, Schema: d.Schema} }
+
+// RecordedOutbox returns what the metadata of an outcomes durable says about the outbox and its relay.
+func RecordedOutbox(metadata map[string]string) identity.Recorded {
+	return relay.RecordedOutbox(metadata)
+}

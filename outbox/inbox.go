@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/quantity"
@@ -200,4 +200,10 @@ func (d Database) countNotes(ctx context.Context, subscription, consumer string,
 		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 	}
 	return n, nil
+}
+
+// CopyNotes copies a consumer's inbox notes from one subscription to another.
+func (o Operator) CopyNotes(ctx context.Context, from, to, consumer string) error {
+	_, err := o.database().copyNotes(ctx, o.database(), from, to, consumer, time.Time{})
+	return err
 }

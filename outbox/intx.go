@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
@@ -67,8 +67,8 @@ func (c Client[Tx]) handlerToJoin(ctx context.Context) (*inbox.Running[Tx], erro
 	if call == nil {
 		return nil, nil
 	}
-	same, certain := inbox.Pool{Given: c.pool, Home: c.database(), Single: c.shared()}.Same(call.Pool())
-	apart := sibling.WantsOwnTransaction(ctx)
+	same, certain := inbox.Pool{Given: c.pool, Home: c.database(), Single: c.Core().Shared()}.Same(call.Pool())
+	apart := handlerdb.WantsOwnTransaction(ctx)
 	joins := ctx.Value(joinKey{}) != nil && !apart
 	running, sameType := call.(*inbox.Running[Tx])
 	switch {
@@ -80,7 +80,7 @@ func (c Client[Tx]) handlerToJoin(ctx context.Context) (*inbox.Running[Tx], erro
 		return nil, nil
 	case !apart:
 		return nil, errInHandler
-	case c.shared():
+	case c.Core().Shared():
 		return nil, errApartOnOneConnection
 	}
 	return nil, nil
@@ -113,7 +113,7 @@ func Join(ctx context.Context) context.Context { return context.WithValue(ctx, j
 // and must not wait for a row that the handler has locked.
 //
 // Apart wins over [Join]. Sagas and their callbacks always commit apart.
-func Apart(ctx context.Context) context.Context { return sibling.OwnTransaction(ctx) }
+func Apart(ctx context.Context) context.Context { return handlerdb.OwnTransaction(ctx) }
 
 func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 	if c.open == nil {

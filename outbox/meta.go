@@ -9,11 +9,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/migration"
@@ -130,7 +130,7 @@ func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (s
 	if err != nil {
 		return "", fmt.Errorf("outbox: identify the database: %w", err)
 	}
-	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+	readers, err := engine.Of(m).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/pg/migrationfile"
 	"jetmesh/outbox/internal/migration"
 	"jetmesh/outbox/internal/store"
 )
@@ -136,3 +137,6 @@ func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 func (s Schema) MigrationSQL(version int) (string, error) {
 	return s.migrator().Script(version)
 }
+
+// MigrationSource returns the SQL from which `jetmesh migrate sql` writes files for goose and golang-migrate.
+func (s Schema) MigrationSource() (migrationfile.Source, error) { return s.migrator().Source() }

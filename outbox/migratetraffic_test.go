@@ -17,7 +17,6 @@ import (
 
 	"jetmesh/internal/pg/migrationfile"
 	"jetmesh/internal/pg/tablelock"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -35,7 +34,7 @@ type upgrade struct {
 
 func newUpgrade(t *testing.T, version int) upgrade {
 	t.Helper()
-	source, err := outboxaccess.Private.MigrationSource(outbox.DefaultSchema)
+	source, err := outbox.DefaultSchema.MigrationSource()
 	requireNoError(t, err)
 	env := meshtest.WithPool(t, pgtest.Pool(t, nil))
 	exec(t, env, source.Setup)
@@ -111,7 +110,7 @@ func TestEveryMigrationTakesItsLocksFirst(t *testing.T) {
 // locks no table runs beside a transaction that holds them all.
 func TestMigrationsRunBesideTransactionsInAnyOrder(t *testing.T) {
 	t.Parallel()
-	source, err := outboxaccess.Private.MigrationSource(outbox.DefaultSchema)
+	source, err := outbox.DefaultSchema.MigrationSource()
 	requireNoError(t, err)
 	for _, m := range source.Migrations[23:] {
 		t.Run(fmt.Sprint(m.Version), func(t *testing.T) {

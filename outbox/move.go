@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
@@ -52,10 +52,10 @@ func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Mov
 	mv.Wait = cmp.Or(mv.Wait, 2*time.Minute)
 	s := &moveStore{MoveOptions: opts, op: o, move: mv, sources: map[string]Database{}, current: map[string]bool{}}
 	if keepsName {
-		done, err := meshaccess.Engine(o.Mesh).Registry.MoveDatabase(ctx, mv, s.prepareChoice, s.choose)
+		done, err := engine.Of(o.Mesh).Registry.MoveDatabase(ctx, mv, s.prepareChoice, s.choose)
 		return Moved{done, s.notes}, err
 	}
-	done, err := meshaccess.Engine(o.Mesh).Registry.MoveConsumers(ctx, mv, s)
+	done, err := engine.Of(o.Mesh).Registry.MoveConsumers(ctx, mv, s)
 	return Moved{done, s.notes}, err
 }
 
@@ -83,7 +83,7 @@ func (s *moveStore) Target() string {
 }
 
 // Prepare copies the inbox rows while the subscriptions still run, so that only the newest are copied during the pause.
-func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []string) error {
+func (s *moveStore) Prepare(ctx context.Context, from meshtype.Durable, consumers []string) error {
 	for _, d := range append([]Database{{}}, s.Outboxes...) {
 		d = d.or(s.op.database())
 		if err := d.require(ctx, "outbox", "select"); err != nil {
@@ -112,7 +112,7 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 		return err
 	}
 	// The new owner's database may be an unadopted copy, as when a service is split.
-	if err := cmp.Or(s.requireLive(ctx, s.Inbox), s.refuseReplaced(ctx, s.ToInbox)); err != nil {
+	if err := cmp.Or(s.requireLive(ctx, s.Inbox), s.RefuseReplaced(ctx, s.ToInbox)); err != nil {
 		return err
 	}
 	if err := s.refuseLeavingFlows(ctx, consumers); err != nil {
@@ -167,12 +167,12 @@ func (s *moveStore) requireLive(ctx context.Context, d Database) error {
 	if errors.Is(err, ErrCopy) {
 		return refuseMove("%s: %s", d.name(), unadoptedReason)
 	}
-	return cmp.Or(err, s.refuseReplaced(ctx, d))
+	return cmp.Or(err, s.RefuseReplaced(ctx, d))
 }
 
-// refuseReplaced names the database, since a move has several.
-func (s *moveStore) refuseReplaced(ctx context.Context, d Database) error {
-	if err := s.op.in(d).refuseReplaced(ctx); err != nil {
+// RefuseReplaced names the database, since a move has several.
+func (s *moveStore) RefuseReplaced(ctx context.Context, d Database) error {
+	if err := s.op.in(d).RefuseReplaced(ctx); err != nil {
 		return fmt.Errorf("outbox: %s: %w", d.name(), err)
 	}
 	return nil
@@ -242,7 +242,7 @@ func (s *moveStore) copyNotes(ctx context.Context, consumers []string, since tim
 	if err := s.Inbox.awaitHandlers(ctx, s.move.Wait); err != nil {
 		return err
 	}
-	all, err := meshaccess.Engine(s.op.Mesh).Registry.Taps(ctx)
+	all, err := engine.Of(s.op.Mesh).Registry.Taps(ctx)
 	if err != nil {
 		return err
 	}
@@ -266,8 +266,8 @@ select array(
 		and (o.status in ('pending', 'dispatching') or o.status = 'failed' and o.next_retry_at is not null)
 		and u.stream_seq >= coalesce(o.stream_seq, 0) + (o.tracked_status is not distinct from 'redeliver')::int)`
 
-func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered) (open []uint64, err error) {
-	bySource := map[string][]sibling.Delivered{}
+func (s *moveStore) Unsettled(ctx context.Context, messages []meshtype.Delivered) (open []uint64, err error) {
+	bySource := map[string][]meshtype.Delivered{}
 	for _, m := range messages {
 		if m.Source == "" || store.CheckUUID("id", m.EventID) != nil {
 			open = append(open, m.StreamSeq) // the message has no row, so assume that it is unsettled

@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/binding"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 )
 
 func (s *moveStore) bucket() *kv.Bucket {
-	return meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket
+	return engine.Of(s.op.Mesh).Registry.Checkpoints.Bucket
 }
 
 func (s *moveStore) identify(ctx context.Context, d Database, subscription string) (*binding.Database, error) {
@@ -28,7 +28,7 @@ func (s *moveStore) identify(ctx context.Context, d Database, subscription strin
 
 // bindNewOwner binds a subscription that the move creates to the database that gets the notes.
 func (s *moveStore) bindNewOwner(ctx context.Context) error {
-	to, err := meshaccess.Engine(s.op.Mesh).Registry.Subscription(ctx, s.move.To)
+	to, err := engine.Of(s.op.Mesh).Registry.Subscription(ctx, s.move.To)
 	switch {
 	case err != nil && !errors.Is(err, mesh.ErrNoSubscription):
 		return err
@@ -46,7 +46,7 @@ func (s *moveStore) prepareChoice(ctx context.Context, consumers []string) (err 
 	if err := s.ToInbox.require(ctx, "inbox", "insert"); err != nil {
 		return err
 	}
-	if err := s.refuseReplaced(ctx, s.ToInbox); err != nil {
+	if err := s.RefuseReplaced(ctx, s.ToInbox); err != nil {
 		return err
 	}
 	if s.target, err = s.identify(ctx, s.ToInbox, name); err != nil || s.NoInbox {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -37,7 +38,7 @@ func TestEventDeliveredAgainHasNoSecondEffect(t *testing.T) {
 			if n := fixture.EffectsOf(t, env, w.ID); n != 1 || runs.Load() != 1 || fixture.InboxNotes(t, env) != 1 {
 				t.Errorf("%d effects of %d runs, %d notes", n, runs.Load(), fixture.InboxNotes(t, env))
 			}
-			if rec, _, err := m.Record(t.Context(), "orders", w.ID); err != nil || rec != nil {
+			if rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", w.ID); err != nil || rec != nil {
 				t.Errorf("a redelivery that found the note left the record %+v, error %v", rec, err)
 			}
 		})

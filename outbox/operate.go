@@ -9,8 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -47,7 +48,7 @@ type Action struct {
 
 // Version identifies the current state of an event and of its owner's failure record (nil if there is none).
 // It changes with every transition of either. It consists of digits, letters and dots.
-func Version(row Row, rec *mesh.Record) string {
+func Version(row Row, rec *meshtype.Record) string {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %d %d %s %d %d", row.ID, row.Generation, row.Attempt, row.Status, row.RetryCount, row.UpdatedAt.UnixMicro())
 	if rec != nil {
@@ -134,7 +135,7 @@ func (o Operator) decideOne(ctx context.Context, op, id string, a Action) (Row, 
 
 // Get reads an event, its failed attempts, and its owner's failure record, which is nil if there is none. Pass the row
 // and the record to [Version] for the event's version.
-func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Record, error) {
+func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *meshtype.Record, error) {
 	row, attempts, err := o.schema().Get(ctx, o.db(), id)
 	if err != nil {
 		return Row{}, nil, nil, err
@@ -143,13 +144,13 @@ func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Rec
 	if err != nil || owner == "" {
 		return row, attempts, nil, err
 	}
-	rec, _, err := o.Mesh.Record(ctx, owner, id)
+	rec, _, err := engine.Of(o.Mesh).Ledger.Record(ctx, owner, id)
 	return row, attempts, rec, err
 }
 
 // owner is the name of the subscription that owns a consumer, "" if none does yet.
 func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
-	d, _, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer)
+	d, _, err := engine.Of(o.Mesh).Registry.Owner(ctx, consumer)
 	return d.Subscription, err
 }
 
@@ -159,7 +160,7 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 func (o Operator) ownerForDecision(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
-		err = meshaccess.Engine(o.Mesh).Registry.RefuseMoving(ctx, consumer)
+		err = engine.Of(o.Mesh).Registry.RefuseMoving(ctx, consumer)
 	}
 	return owner, err
 }
@@ -172,7 +173,7 @@ func mayAwaitAck(row Row) bool {
 // formerOwner names the removed subscription from which a consumer's next owner takes its messages and failure records.
 // A removed tap has none, since its messages are deleted.
 func (o Operator) formerOwner(ctx context.Context, consumer string) (string, error) {
-	registry := meshaccess.Engine(o.Mesh).Registry
+	registry := engine.Of(o.Mesh).Registry
 	all, err := registry.Taps(ctx)
 	if err != nil || !all[consumer].RemovedAt.IsZero() {
 		return "", err
@@ -186,7 +187,7 @@ func (o Operator) formerOwner(ctx context.Context, consumer string) (string, err
 
 // checkTransition returns a [StateError] unless allowedFrom permits the operation. It uses the record's status if the
 // record is ahead of the row. Dispatched is final, whether the row or the record says so.
-func checkTransition(op string, row Row, rec *mesh.Record) error {
+func checkTransition(op string, row Row, rec *meshtype.Record) error {
 	if err := checkReplaced(op, row, rec); err != nil {
 		return err
 	}
@@ -198,11 +199,11 @@ func checkTransition(op string, row Row, rec *mesh.Record) error {
 	lost := isReplacement(rec) && rec.Generation == row.Generation && status == StatusFailed
 	if rec != nil && rec.Generation >= row.Generation && status != StatusDispatched && !lost {
 		switch rec.Status {
-		case mesh.RecordReplaying:
+		case meshtype.RecordReplaying:
 			if rec.Generation > row.Generation {
 				status = StatusPending
 			}
-		case mesh.RecordFailed, mesh.RecordSkipped, mesh.RecordDispatched:
+		case meshtype.RecordFailed, meshtype.RecordSkipped, meshtype.RecordDispatched:
 			status = rec.Status
 		}
 	}

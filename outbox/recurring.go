@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgoutage"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -84,7 +84,7 @@ func (c Client[Tx]) Recur(schedules ...Recurring) mesh.Subscription {
 		names = append(names, fmt.Sprintf("recurring event %.128q of schema %s", r.Name, string(c.schema)))
 	}
 	encoded, err := recurring.Encode(definitions)
-	sub := meshaccess.Private.Task(names, func(ctx context.Context, log *zerolog.Logger, started func()) error {
+	sub := engine.Task(names, func(ctx context.Context, log *zerolog.Logger, started func()) error {
 		for _, d := range definitions {
 			recurring.WarnIfMisleading(log, d.Name, d.Cron)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/testkit/meshtest"
@@ -152,7 +153,7 @@ func TestWrongScheduleIsRefusedAtStartWithItsName(t *testing.T) {
 		r.Name = "job"
 		change(&r)
 		m.Handle(outbox.New(env.Pool).Recur(good, r))
-		if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+		if err := engine.Of(m).Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -162,7 +163,7 @@ func TestWrongScheduleIsRefusedAtStartWithItsName(t *testing.T) {
 	exec(t, env, `select mesh.recur('good', null, 'a', 'a', '1', '1', cron => '@daily')`)
 	m := env.NewMesh()
 	m.Handle(outbox.New(env.Pool).Recur(good))
-	if err := m.Run(t.Context()); !strings.Contains(fmt.Sprint(err), `"good" belongs to a recurring event from SQL`) {
+	if err := engine.Of(m).Run(t.Context()); !strings.Contains(fmt.Sprint(err), `"good" belongs to a recurring event from SQL`) {
 		t.Errorf("beside a schedule from SQL: %v", err)
 	}
 	for _, args := range []string{``, `, cron => '@daily', zone => 'CEST'`, `, cron => 'daily'`, `, cron => '@daily', zone => 'Mars'`, `, every => '1 month'`, `, every => '1 h', missed => 'some'`} {

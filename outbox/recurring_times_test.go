@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/testkit/faketime"
@@ -243,7 +244,7 @@ func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 		misfit, _ := ticks(fixture.Tick.For("stock"))
 		misfit.Name = "orders" // whose durable has another consumer
 		refused.Handle(misfit, version(2*time.Hour))
-		if err := refused.Run(t.Context()); err == nil || !scan[bool](t, env, `select every = '20 s' from mesh.recurring`) {
+		if err := engine.Of(refused).Run(t.Context()); err == nil || !scan[bool](t, env, `select every = '20 s' from mesh.recurring`) {
 			t.Errorf("a start that ended with %v has changed the schedule", err)
 		}
 
@@ -263,7 +264,7 @@ func TestCopyOfARetiredSubscriberKeepsItsScheduleFlagged(t *testing.T) {
 	env := meshtest.New(t)
 	sub, _ := ticks(fixture.Tick.Subscriber("audit", mesh.FromOldest))
 	m, stop := env.Handle(sub)
-	requireNoError(t, m.WaitStarted(t.Context()))
+	requireNoError(t, engine.Of(m).WaitStarted(t.Context()))
 	stop()
 	env.Relay(outbox.RelayConfig{})
 	exec(t, env, `select mesh.recur('job', null, 'clock.ticked', 'clock', '1', '7', every => '1 s', skip_unsettled => true)`)

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -31,7 +32,7 @@ func (o Operator) Redeliver(ctx context.Context, queue, id string, a Action) err
 	if err != nil {
 		return err
 	}
-	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, queue)
+	s, err := engine.Of(o.Mesh).Registry.Destination(ctx, queue)
 	switch {
 	case err != nil:
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
@@ -46,7 +47,7 @@ func (o Operator) Redeliver(ctx context.Context, queue, id string, a Action) err
 	if err != nil {
 		return err
 	}
-	rec, revision, err := o.Mesh.Record(ctx, queue, id)
+	rec, revision, err := engine.Of(o.Mesh).Ledger.Record(ctx, queue, id)
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (o Operator) Redeliver(ctx context.Context, queue, id string, a Action) err
 	// An interrupted job repeats its call; the failure record makes a second message harmless.
 	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID
 	if !resumed {
-		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < replayInterruptedAfter {
+		if next.Status == meshtype.RecordReplaying && now.Sub(next.UpdatedAt) < replayInterruptedAfter {
 			return refuse(next.Status, "")
 		}
 		next = nextRecord(OpReplay, *next, 0, a, now)

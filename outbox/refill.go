@@ -13,10 +13,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
@@ -25,11 +26,12 @@ import (
 
 // Refilled is the result of [Operator.Refill].
 type Refilled struct {
-	Published int // events sent by this call
-	Duplicate int // events deduplicated because an earlier call has just sent them
-	Missing   int // events whose row has no payload any more
-	Forgotten int // inbox notes (records of handled events) that were deleted
-	Purged    int // published events that were not sent, because only the log still has them; a rebuild delivers them
+	Published   int // events sent by this call
+	Duplicate   int // events deduplicated because an earlier call has just sent them
+	Missing     int // events whose row has no payload any more
+	Forgotten   int // inbox notes (records of handled events) that were deleted
+	Purged      int // published events that were not sent, because only the log still has them; a rebuild delivers them
+	SentEarlier int // events that were first sent before the span
 
 	// The next two counts are set only with [RefillOptions].CountIgnored.
 	Noted    int // published events that a [Handle] handler will skip, because the inbox has their note
@@ -84,17 +86,7 @@ select ` + rowColumns + ` from (
 // After an error it is safe to run again: events sent within the server's dedupe window are not sent twice. But an
 // ordered owner gets those again that it has handled meanwhile, and so does a tap that has handled a new copy.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
-	done, err := o.refill(ctx, subscription, consumer, from, to, opts)
-	return done.Refilled, err
-}
-
-type refillResult struct {
-	Refilled
-	sentEarlier int // events that were first sent before the span
-}
-
-func (o Operator) refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (refillResult, error) {
-	var done refillResult
+	var done Refilled
 	if err := o.schema().Check(); err != nil {
 		return done, err
 	}
@@ -105,7 +97,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 	if err != nil {
 		return done, err
 	}
-	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, subscription)
+	s, err := engine.Of(o.Mesh).Registry.Destination(ctx, subscription)
 	switch {
 	case err != nil:
 		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
@@ -113,7 +105,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 		return done, fmt.Errorf("outbox: refill %s: it has no durable: start a process that runs it", subscription)
 	}
 	if !slices.Contains(s.Consumers, consumer) {
-		all, err := meshaccess.Engine(o.Mesh).Registry.Taps(ctx)
+		all, err := engine.Of(o.Mesh).Registry.Taps(ctx)
 		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
@@ -127,7 +119,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 	queue := s.Queue != nil
 	inbox, run := opts.Inbox.or(o.database()), "refill"
 	if opts.ForgetNotes {
-		if err := o.in(inbox).refuseReplaced(ctx); err != nil {
+		if err := o.in(inbox).RefuseReplaced(ctx); err != nil {
 			return done, fmt.Errorf("outbox: the inbox in %s: %w", inbox.name(), err)
 		}
 		if err := inbox.require(ctx, "inbox", "select", "delete"); err != nil {
@@ -197,7 +189,7 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 			}
 			events = append(events, r.Event)
 			if r.PublishedAt != nil && r.PublishedAt.Before(from) {
-				done.sentEarlier++
+				done.SentEarlier++
 			}
 		}
 		done.Missing += len(batch) - len(events)
@@ -209,9 +201,9 @@ func (o Operator) refill(ctx context.Context, subscription, consumer string, fro
 			}
 		}
 		if s.Durable != nil && s.Durable.Ordered {
-			err = o.reopen(ctx, &done.Refilled, events)
+			err = o.reopen(ctx, &done, events)
 		} else {
-			err = checked.sendTo(ctx, &s, run, &done.Refilled, events...)
+			err = checked.sendTo(ctx, &s, run, &done, events...)
 		}
 		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
@@ -248,7 +240,7 @@ func (o Operator) reopen(ctx context.Context, done *Refilled, events []mesh.Even
 }
 
 // forgetRefilled deletes the notes of a batch, except of the events that an owner's refill leaves out.
-func (o Operator) forgetRefilled(ctx context.Context, inbox Database, s *mesh.SubscriptionState, batch []Row) (n int, err error) {
+func (o Operator) forgetRefilled(ctx context.Context, inbox Database, s *meshtype.SubscriptionState, batch []Row) (n int, err error) {
 	if s.Queue == nil {
 		batch, err = o.raiseGenerations(ctx, s.Name, slices.Clone(batch))
 		if err != nil {
@@ -266,7 +258,7 @@ select coalesce(max(settled_at) filter (where settled_at < $2), (
 from {{schema}}.outbox o where consumer = $1::text and status = 'dispatched'`
 
 // noteRefill ends the alarm of a restored database whose loss the refill has covered.
-func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time) error {
+func (o checkedOperator) noteRefill(ctx context.Context, s *meshtype.SubscriptionState, consumer string, from, to time.Time) error {
 	if hookstream.IsWebhooks(s.Name) || s.Queue != nil {
 		return nil
 	}
@@ -280,7 +272,7 @@ func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionSta
 	}
 	reader := marks.Reader{Subscription: s.Name, Consumer: consumer}
 	refill := marks.Refill{Reader: reader.Key(), Sources: append(sources.Former, sources.Source), From: leftOut.Time, To: to}
-	if err := marks.In(meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
+	if err := marks.In(engine.Of(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
 		return fmt.Errorf("outbox: note the refill of %s: %w", s.Name, err)
 	}
 	return nil
@@ -319,7 +311,7 @@ func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Ro
 	for i := range batch {
 		ids[i] = batch[i].ID
 	}
-	records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, owner, ids)
+	records, err := engine.Of(o.Mesh).Ledger.Records(ctx, owner, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -350,7 +342,7 @@ func (o Operator) setQueueGenerations(ctx context.Context, queue string, batch [
 	if !opts.ForgetNotes && !opts.CountIgnored {
 		return 0, nil
 	}
-	records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, queue, ids)
+	records, err := engine.Of(o.Mesh).Ledger.Records(ctx, queue, ids)
 	if err != nil {
 		return 0, err
 	}

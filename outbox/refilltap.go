@@ -6,17 +6,18 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/tapcopy"
 )
 
 // refillTap refills a tap's own consumer, and then makes the copies that it lacks.
-func (o checkedOperator) refillTap(ctx context.Context, s *mesh.SubscriptionState, consumer string, t taps.Tap, from, to time.Time, opts RefillOptions) (refillResult, error) {
-	done, err := o.refill(ctx, s.Name, consumer, from, to, opts)
+func (o checkedOperator) refillTap(ctx context.Context, s *meshtype.SubscriptionState, consumer string, t taps.Tap, from, to time.Time, opts RefillOptions) (Refilled, error) {
+	done, err := o.Refill(ctx, s.Name, consumer, from, to, opts)
 	if err != nil {
 		return done, err
 	}
@@ -33,7 +34,7 @@ func (o checkedOperator) refillTap(ctx context.Context, s *mesh.SubscriptionStat
 			return done, o.noteFormerTapRefill(ctx, s.Name, t.Source, from, to, opts)
 		}
 		seq = batch[len(batch)-1].Seq
-		if err := o.copyMissing(ctx, s.Name, consumer, t, batch, opts, &done.Refilled); err != nil {
+		if err := o.copyMissing(ctx, s.Name, consumer, t, batch, opts, &done); err != nil {
 			return done, err
 		}
 		done.OutOfOrder = done.Published > 0 && s.Durable.Ordered
@@ -88,7 +89,7 @@ func (o checkedOperator) noteFormerTapRefill(ctx context.Context, tap, source st
 	}
 	reader := marks.Reader{Subscription: tap, Consumer: source, Tap: true}
 	refill := marks.Refill{Reader: reader.Key(), Sources: append(sources.Former, sources.Source), From: from.Add(marks.TapLag), To: to}
-	if err := marks.In(meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
+	if err := marks.In(engine.Of(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
 		return fmt.Errorf("outbox: note the refill of %s: %w", tap, err)
 	}
 	return nil

@@ -180,3 +180,6 @@ func (r *Relay) Ready() error { return r.engine.Ready() }
 
 // Stats returns the relay's counters. It is safe for concurrent use.
 func (r *Relay) Stats() RelayStats { return RelayStats(r.engine.Stats()) }
+
+// Engine is for jetmesh's own tests.
+func (r *Relay) Engine() *relay.Relay { return r.engine }

@@ -9,7 +9,8 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/identity"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
@@ -35,7 +36,7 @@ func (h relayHost) RefuseCopy(ctx context.Context) error {
 }
 
 func (h relayHost) RefuseReplaced(ctx context.Context) error {
-	err := h.op.refuseReplaced(ctx)
+	err := h.op.RefuseReplaced(ctx)
 	if errors.Is(err, ErrReplaced) {
 		return relay.Fatal(err)
 	}
@@ -91,7 +92,7 @@ func (h relayHost) Skip(ctx context.Context, ids []string, reason string) error 
 	for i, id := range ids {
 		targets[i] = Target{ID: id, Generation: AnyGeneration}
 	}
-	for _, result := range h.op.DecideMany(sibling.ClearingAway(ctx), OpSkip, targets, Action{By: "relay", Reason: reason}) {
+	for _, result := range h.op.DecideMany(flowstate.ClearingAway(ctx), OpSkip, targets, Action{By: "relay", Reason: reason}) {
 		if result.Err != nil && !Refused(result.Err) {
 			return result.Err
 		}
@@ -134,7 +135,7 @@ func (h relayHost) RecordSkips(ctx context.Context, ids []string) error {
 	return nil
 }
 
-func (h relayHost) ApplyRecord(ctx context.Context, rec *mesh.Record) error {
+func (h relayHost) ApplyRecord(ctx context.Context, rec *meshtype.Record) error {
 	_, err := h.op.Schema.applyRecord(ctx, h.op.db(), opApplyRecord, rec)
 	if _, settled := errors.AsType[*StateError](err); settled || errors.Is(err, ErrNotFound) {
 		return nil
@@ -142,7 +143,7 @@ func (h relayHost) ApplyRecord(ctx context.Context, rec *mesh.Record) error {
 	return err
 }
 
-func (h relayHost) ApplyDecision(ctx context.Context, rec *mesh.Record) error {
+func (h relayHost) ApplyDecision(ctx context.Context, rec *meshtype.Record) error {
 	row, err := h.op.Schema.applyRecord(ctx, h.op.db(), opApplyRecord, rec)
 	if _, settled := errors.AsType[*StateError](err); settled {
 		err = closeOvertakenRecord(ctx, h.op.Mesh, row, rec)
@@ -153,6 +154,6 @@ func (h relayHost) ApplyDecision(ctx context.Context, rec *mesh.Record) error {
 	return err
 }
 
-func (h relayHost) ReplayRecord(rec mesh.Record, rowGeneration int, reason string) *mesh.Record {
+func (h relayHost) ReplayRecord(rec meshtype.Record, rowGeneration int, reason string) *meshtype.Record {
 	return nextRecord(OpReplay, rec, rowGeneration, Action{By: ledger.ByRelay, Reason: reason, ResetRetries: true}, h.op.Mesh.Now())
 }

@@ -12,12 +12,13 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -158,7 +159,7 @@ func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, 
 		if r.owner == "" {
 			return nil
 		}
-		return meshaccess.Engine(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)
+		return engine.Of(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)
 	})
 	if err != nil {
 		return Row{}, err
@@ -215,13 +216,13 @@ func (r Row) Replaces() string {
 }
 
 // isReplacement reports whether the last decision in a record was a replacement, complete or not.
-func isReplacement(rec *mesh.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
+func isReplacement(rec *meshtype.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
 
 // lostReplacement returns the record to apply to a row that is behind its replacement's record. That happens only if
 // the replacement's transaction did not commit. The row becomes exhausted, so it is kept and reported; a skipped row
 // would be purged unnoticed.
-func lostReplacement(rec mesh.Record) *mesh.Record {
-	rec.Status = mesh.RecordFailed
+func lostReplacement(rec meshtype.Record) *meshtype.Record {
+	rec.Status = meshtype.RecordFailed
 	rec.Exhausted = true
 	rec.ErrorCode = "replacement_lost"
 	rec.ErrorMessage = "the edited copy was not written: edit and replay the event again, or skip it"
@@ -229,7 +230,7 @@ func lostReplacement(rec mesh.Record) *mesh.Record {
 }
 
 // checkReplaced keeps an original from being delivered beside its replacement.
-func checkReplaced(op string, row Row, rec *mesh.Record) error {
+func checkReplaced(op string, row Row, rec *meshtype.Record) error {
 	switch by := row.ReplacedBy(); {
 	case by != "" && (op == OpReplay || op == OpReplace):
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it was replaced by event " + by}

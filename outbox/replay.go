@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/floors"
@@ -19,7 +21,6 @@ import (
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/measure"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/generation"
@@ -31,8 +32,8 @@ import (
 // two steps. A refill takes only the last.
 
 // firstRecord builds an initial failure record for an event that has none.
-func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int, now time.Time) *mesh.Record {
-	return &mesh.Record{
+func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int, now time.Time) *meshtype.Record {
+	return &meshtype.Record{
 		EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
 		AggregateType: e.AggregateType, AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID,
 		Generation: e.Generation, RetryCount: retryCount, MaxRetries: maxRetries, CreatedAt: now,
@@ -40,7 +41,7 @@ func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int,
 }
 
 // nextRecord is the record after an operation.
-func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.Time) *mesh.Record {
+func nextRecord(op string, r meshtype.Record, rowGeneration int, a Action, now time.Time) *meshtype.Record {
 	r.Generation = generation.ForDecision(rowGeneration, &r)
 	r.UpdatedAt = now
 	r.Starts = 0 // handler starts are counted per generation
@@ -52,15 +53,15 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 	r.WaitsInOutbox = false
 	switch op {
 	case OpReplay:
-		r.Status = mesh.RecordReplaying
+		r.Status = meshtype.RecordReplaying
 		if a.ResetRetries {
 			r.RetriesBefore = r.RetryCount
 			r.FailingSince = time.Time{}
 		}
 	case OpSkip:
-		r.Status = mesh.RecordSkipped
+		r.Status = meshtype.RecordSkipped
 	case OpDispatch:
-		r.Status = mesh.RecordDispatched
+		r.Status = meshtype.RecordDispatched
 		r.ErrorCode = ""
 		r.ErrorMessage = ""
 	case OpFail:
@@ -78,25 +79,25 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 
 // decideAt stores the record of a replay to a subscription. If the subscription is a webhook queue that is full, it
 // stores nothing and returns an error.
-func (o checkedOperator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec *mesh.Record, revision uint64) error {
+func (o checkedOperator) decideAt(ctx context.Context, to *meshtype.SubscriptionState, rec *meshtype.Record, revision uint64) error {
 	if to.Queue != nil {
 		if depths, err := hookqueue.Of(o.Mesh).Depths(ctx, to.Name); err != nil || depths.Room(to.Name) == 0 {
 			return cmp.Or(err, hookqueue.ErrFull)
 		}
 	}
-	return meshaccess.Engine(o.Mesh).Ledger.DecideAt(ctx, to, rec, revision)
+	return engine.Of(o.Mesh).Ledger.DecideAt(ctx, to, rec, revision)
 }
 
 // publishReplay sends an event to one subscription, in the generation of its record.
-func (o checkedOperator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+func (o checkedOperator) publishReplay(ctx context.Context, to *meshtype.SubscriptionState, e mesh.Event, rec *meshtype.Record) error {
 	return o.sendTo(ctx, to, "", new(Refilled), replayOf(e, to, rec))
 }
 
-func replayOf(e mesh.Event, to *mesh.SubscriptionState, rec *mesh.Record) mesh.Event {
+func replayOf(e mesh.Event, to *meshtype.SubscriptionState, rec *meshtype.Record) mesh.Event {
 	e.Generation = rec.Generation
 	e.Failures = 0
 	e.LastAttempt = 0
-	if to.Kind == mesh.KindOwner {
+	if to.Kind == meshtype.KindOwner {
 		e.Failures = rec.RetryCount
 	}
 	return e
@@ -104,7 +105,7 @@ func replayOf(e mesh.Event, to *mesh.SubscriptionState, rec *mesh.Record) mesh.E
 
 // sendTo publishes events to one subscription only, and counts them in done. A refill does not raise the records'
 // generation, so it passes a run name that replaces the generation in the message ids.
-func (o checkedOperator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
+func (o checkedOperator) sendTo(ctx context.Context, to *meshtype.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
 	msgs := make([]*nats.Msg, len(events))
 	for i, e := range events {
 		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), wire.ReplayID(e.ID, to.Name, e.Generation)
@@ -153,12 +154,12 @@ from due where o.id = due.id and o.seq in (select seq from mine) returning o.id:
 const wakeRelay = `select pg_notify($1, '') from ` + store.WriterState + ` where relay_asleep`
 
 // applyRecords applies records to their rows, wakes the relay, and returns the ids of the rows that changed.
-func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock string, records ...*mesh.Record) (changed []string, err error) {
+func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock string, records ...*meshtype.Record) (changed []string, err error) {
 	n := len(records)
 	ids, statuses, generations, retries := make([]string, n), make([]string, n), make([]int, n), make([]int, n)
 	codes, messages, tracked, retryIn := make([]*string, n), make([]*string, n), make([]*string, n), make([]*float64, n)
 	for i, r := range records {
-		if isReplacement(r) && r.Status == mesh.RecordSkipped {
+		if isReplacement(r) && r.Status == meshtype.RecordSkipped {
 			r = lostReplacement(*r)
 		}
 		ids[i] = r.EventID
@@ -186,7 +187,7 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 
 // applyRecord updates an event's row to match its failure record, and returns the row. If a handler that started before
 // the operator's decision has finished the event meanwhile, the row stays as it is and the error is a [StateError].
-func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
+func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string, r *meshtype.Record) (Row, error) {
 	changed, err := s.applyRecords(ctx, db, lockRowWaiting, r)
 	if err != nil {
 		return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, r.EventID, err)
@@ -202,13 +203,13 @@ func (s Schema) applyRecord(ctx context.Context, db readcommitted.DB, op string,
 }
 
 // statusOf returns the status and the tracked_status that a row gets from a failure record.
-func statusOf(r *mesh.Record) (status string, tracked *string) {
+func statusOf(r *meshtype.Record) (status string, tracked *string) {
 	switch r.Status {
-	case mesh.RecordReplaying:
+	case meshtype.RecordReplaying:
 		return StatusPending, new(store.TrackReplay)
-	case mesh.RecordSkipped:
+	case meshtype.RecordSkipped:
 		return StatusSkipped, new(StatusSkipped)
-	case mesh.RecordDispatched:
+	case meshtype.RecordDispatched:
 		return StatusDispatched, nil
 	default:
 		if r.Exhausted {
@@ -220,17 +221,17 @@ func statusOf(r *mesh.Record) (status string, tracked *string) {
 
 // closeOvertakenRecord sets a decision's record to dispatched, because a handler settled the row before the decision
 // reached it.
-func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) error {
-	rec, revision, err := m.Record(ctx, decided.Subscription, row.ID)
-	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == mesh.RecordDispatched {
+func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *meshtype.Record) error {
+	rec, revision, err := engine.Of(m).Ledger.Record(ctx, decided.Subscription, row.ID)
+	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == meshtype.RecordDispatched {
 		return err
 	}
-	rec.Status = mesh.RecordDispatched
+	rec.Status = meshtype.RecordDispatched
 	rec.RetryCount = row.RetryCount
 	rec.Exhausted = false
 	rec.NextRetryAt = time.Time{}
 	rec.ErrorCode, rec.ErrorMessage = "", ""
-	if err := meshaccess.Engine(m).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
+	if err := engine.Of(m).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
 	return nil // the process that changed the record will also find the row dispatched

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -145,7 +145,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 	overtaken, all := checked.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {
 		// If a decision stays open here, a relay applies and closes it later.
-		if !all || meshaccess.Engine(o.Mesh).Ledger.CloseDecision(ctx, d) != nil {
+		if !all || engine.Of(o.Mesh).Ledger.CloseDecision(ctx, d) != nil {
 			break
 		}
 	}

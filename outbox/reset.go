@@ -3,8 +3,8 @@ package outbox
 import (
 	"context"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 )
@@ -32,7 +32,7 @@ func OnReset[Tx any](c Client[Tx], consumer string, empty func(ctx context.Conte
 	transact := func(ctx context.Context, fn func(anydriver.Conn, func() error) error) error {
 		return db.Transact(ctx, func(tx Tx, conn anydriver.Conn) error { return fn(conn, func() error { return empty(ctx, tx) }) })
 	}
-	sub := db.Bind(meshaccess.Private.ReadModel(consumer, &readmodel.Model{Consumer: consumer, Schema: db.Schema, Database: db, Transact: transact}))
+	sub := db.Bind(engine.ReadModel(consumer, &readmodel.Model{Consumer: consumer, Schema: db.Schema, Database: db, Transact: transact}))
 	if empty == nil {
 		sub = sub.Invalid(&mesh.FieldError{Field: "empty", Reason: "of OnReset is nil: give the function that empties the read model"})
 	}

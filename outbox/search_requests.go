@@ -16,7 +16,9 @@ from unnest($1::text[], $2::text[], $3::text[], $4::text[]) as w (aggregate_id, 
 	select * from (select * from {{schema}}.outbox where aggregate_id = w.aggregate_id order by seq desc offset 0) e
 	where e.consumer = w.consumer and e.event_type = w.event_type and e.headers ->> '` + flowstate.HeaderKey + `' = w.key limit 1) o`
 
-func (private) FlowRequests(ctx context.Context, s Schema, db Querier, like []mesh.Event) ([]Row, error) {
+// FlowRequests returns, without its payload, the latest row that has each event's aggregate id, consumer, type and
+// flow key.
+func (s Schema) FlowRequests(ctx context.Context, db Querier, like []mesh.Event) ([]Row, error) {
 	if err := s.Check(); err != nil || len(like) == 0 {
 		return nil, err
 	}

@@ -17,7 +17,8 @@ from unnest($1::bigint[]) asked (seq), lateral (select * from {{schema}}.outbox 
 	left join {{schema}}.failure f on f.seq = o.seq
 where ` + eventstate.WaitSQL + ` is not null or f.planned`
 
-func (private) Waits(ctx context.Context, s Schema, db Querier, seqs []int64) (map[int64]eventstate.StoredWait, error) {
+// Waits returns why rows wait for another run, by their seq. It leaves out the rows that do not say.
+func (s Schema) Waits(ctx context.Context, db Querier, seqs []int64) (map[int64]eventstate.StoredWait, error) {
 	if err := s.Check(); err != nil || len(seqs) == 0 {
 		return nil, err
 	}

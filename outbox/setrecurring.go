@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/errortext"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -27,7 +28,7 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 		return err
 	}
 	inbox.NoteWrite(ctx)
-	c.headers.Fill(travel.With(ctx, action.Header, ""), &r.Event) // the occurrences follow from no clash
+	c.headers.Fill(mesh.WithHeader(ctx, action.Header, ""), &r.Event) // the occurrences follow from no clash
 	r.Event.Headers = store.WithoutOwnHeaders(r.Event.Headers)
 	definition, err := r.definition()
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/testkit/meshtest"
@@ -200,14 +201,14 @@ func TestDeployLeavesAScheduleThatIsBeingSet(t *testing.T) {
 	m := env.NewMesh()
 	m.Handle(box.Recur(outbox.Recurring{Name: "job", Cron: "@weekly", Event: fixture.Tick.New("1", 1)}))
 	ended := make(chan error, 1)
-	go func() { ended <- m.Run(t.Context()) }()
+	go func() { ended <- engine.Of(m).Run(t.Context()) }()
 	meshtest.Await(t, "the declaration to wait", func() bool {
 		return scan[bool](t, env, `select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'transactionid')`)
 	})
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.WaitStarted(t.Context()); err == nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err == nil {
 		t.Fatal("the process has started, and taken the schedule's name")
 	}
 	if err := <-ended; !strings.Contains(fmt.Sprint(err), "SetRecurring") || scan[string](t, env, `select cron from mesh.recurring`) != "@daily" {

@@ -5,11 +5,10 @@ import (
 	"context"
 
 	"go.opentelemetry.io/otel"
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh"
 )
@@ -18,9 +17,9 @@ import (
 // nil if tracing is off.
 func writeTracer(ctx context.Context) trace.Tracer {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		return bus.Tracer(span.TracerProvider())
+		return spans.Tracer(span.TracerProvider())
 	}
-	return bus.Tracer(otel.GetTracerProvider())
+	return spans.Tracer(otel.GetTracerProvider())
 }
 
 // trace fills in the event's trace fields. If tracing is on, the event gets its own span. The span's context is stored

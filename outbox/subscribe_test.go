@@ -16,6 +16,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -191,7 +192,7 @@ func TestInvalidSubscribersAreRefusedAtStart(t *testing.T) {
 		m, err := mesh.New(nc, mesh.Config{})
 		requireNoError(t, err)
 		m.Handle(subs...)
-		if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+		if err := engine.Of(m).Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -204,15 +205,15 @@ func TestRefusedSubscriberIsNotRegistered(t *testing.T) {
 	requireNoError(t, err)
 	other := mesh.Handle(mesh.Route[placedOrder]{Consumer: "other", Type: "other"}, ignorePlaced)
 	other.Name = "mail"
-	requireNoError(t, m.Place(t.Context(), meshtest.Unordered(other)))
+	requireNoError(t, engine.Of(m).Place(t.Context(), meshtest.Unordered(other)))
 	m.Handle(mesh.Handle(placedTopic.Subscriber("mail", mesh.FromOldest), ignorePlaced))
-	if err := m.Run(t.Context()); err == nil {
+	if err := engine.Of(m).Run(t.Context()); err == nil {
 		t.Fatal("Run accepted the durable of another consumer")
 	}
 	if got, err := registrations(t, env).Get(t.Context(), "mail"); err != nil || len(got[0].Topics) > 0 {
 		t.Fatalf("got %v, %v; want no registration", got, err)
 	}
-	if list, err := m.Durables(t.Context()); err != nil || list[0].Ordered {
+	if list, err := engine.Of(m).Registry.Durables(t.Context()); err != nil || list[0].Ordered {
 		t.Errorf("got %+v, %v; want the order unchanged", list, err)
 	}
 }
@@ -259,7 +260,7 @@ func TestHandlersAddOnlyAbsentTypesAndRestoreThemAfterALostStore(t *testing.T) {
 	js := m.JetStream()
 	requireNoError(t, js.DeleteKeyValue(ctx, m.Names.FloorsBucket()))
 	requireNoError(t, js.DeleteStream(ctx, m.Names.EventsStream()))
-	requireNoError(t, m.ApplyTopology(ctx, meshtest.Topology))
+	requireNoError(t, engine.Of(m).Topology.ApplyTopology(ctx, meshtest.Topology))
 	if again := awaitRegistered(t, store, "mail", "new"); fmt.Sprint(again) != fmt.Sprint(first) {
 		t.Fatalf("after the loss: got %v, want %v", again, first)
 	}

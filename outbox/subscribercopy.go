@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
@@ -61,7 +61,7 @@ func errSuperseded(op string, row Row) error {
 // markSkippedCopies notes the subscribers whose copies an operator is about to skip or mark as done, because a rebuild
 // would deliver those events again.
 func (o checkedOperator) markSkippedCopies(ctx context.Context, todo []*targetState) error {
-	if sibling.IsClearingAway(ctx) {
+	if flowstate.IsClearingAway(ctx) {
 		return nil
 	}
 	var consumers []string

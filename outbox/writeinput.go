@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"

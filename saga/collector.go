@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/eventstate"
 )
 
 // A scrape queries the saga tables at most once per sampleInterval, and waits at most sampleTimeout.
@@ -103,7 +103,7 @@ const dueSagas = `
 select coalesce(extract(epoch from now() - min(h.due_at)), 0)::float8,
 	count(*) filter (where exists (select from {{schema}}.saga_step s where s.saga_id = h.id and s.code <> all ($1::text[])
 		and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED'))),
-	(select count(*) from (select from {{schema}}.saga where ` + sibling.FailingSagaSQL + ` limit 100000) f)
+	(select count(*) from (select from {{schema}}.saga where ` + eventstate.FailingSagaSQL + ` limit 100000) f)
 from (select id, due_at from {{schema}}.saga where outcome in ('running', 'aborting') and due_at <= now() order by due_at limit 100000) h`
 
 func (c *tableCollector) sample() (err error) {

@@ -16,11 +16,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -144,7 +142,7 @@ func New(cfg Config) (*Executor, error) {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
 	}
 	x.box = outbox.New(nil).WithSchema(cfg.Schema).WithContextHeaders(cfg.ContextHeaders...)
-	errs := []error{logErr, defaults.CheckTenant(cfg.Defaults.Tenant), travel.List(cfg.ContextHeaders).Check()}
+	errs := []error{logErr, check.Tenant(cfg.Defaults.Tenant), travel.List(cfg.ContextHeaders).Check()}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))
@@ -223,7 +221,7 @@ type poolTransactor struct {
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
 	// Not Client.InTx, which would choose a trace id before the first event does.
-	return outboxaccess.Private.InTx(ctx, t.pool, func(tx pgx.Tx) error {
+	return outbox.New(t.pool).Core().InTx(ctx, func(tx pgx.Tx) error {
 		tx.(interface{ KeepOpen() }).KeepOpen()
 		return fn(tx)
 	})

@@ -9,8 +9,8 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine/lastingid"
-	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/identity"
+	"jetmesh/internal/message/lineage"
 )
 
 // A skipped step may have kept its effect.

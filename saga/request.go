@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/tenant"
+	"jetmesh/mesh"
 )
 
 // A request holds a [Work]'s ID, Name, Request and Result.
@@ -31,7 +32,7 @@ type request struct {
 func (x *Executor) scopesOf(ctx context.Context) []string {
 	scopes := []string{x.cfg.Service}
 	for _, header := range slices.Compact([]string{tenant.Header, x.cfg.Defaults.Tenant}) {
-		if name := travel.Header(ctx, header); name != "" {
+		if name := mesh.Header(ctx, header); name != "" {
 			scopes = append(scopes, scopes[len(scopes)-1]+"/"+tenant.Digest(name))
 		}
 	}

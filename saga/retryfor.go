@@ -5,13 +5,13 @@ import (
 	"errors"
 	"slices"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/mesh"
 )
 
 // withinRetryFor reports whether a pass that ended with these failures is exempt from [MaxPasses].
 func (r *Relay) withinRetryFor(ctx context.Context, c *claim, failures []error) bool {
-	if r.cfg.RetryFor == 0 || c.age >= r.cfg.RetryFor || c.exhausted || sibling.IgnoresRetryFor(ctx) {
+	if r.cfg.RetryFor == 0 || c.age >= r.cfg.RetryFor || c.exhausted || tuning.IgnoresRetryFor(ctx) {
 		return false
 	}
 	return slices.ContainsFunc(failures, func(err error) bool { return !errors.As(err, new(*mesh.PermanentError)) })

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strconv"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -23,7 +23,7 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	if consumer == defaultConsumer {
 		return nil
 	}
-	owner, err := meshaccess.Engine(m).Registry.ClaimedBy(ctx, consumer)
+	owner, err := engine.Of(m).Registry.ClaimedBy(ctx, consumer)
 	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run itself rejects an owner with another name
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -73,7 +74,7 @@ func TestNothingIsSentBeforeTheStateIsKnown(t *testing.T) {
 	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != webhook.CodeUnavailable || row.RetryCount != 0 || len(r.all()) > 0 {
 		t.Errorf("got row %+v after %d requests; want CodeUnavailable, no retries and no requests", row, len(r.all()))
 	}
-	if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

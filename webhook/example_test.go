@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -45,7 +46,7 @@ func Example() {
 	if _, err := m.JetStream().PublishMsg(ctx, e.Message(m.Names.EventSubject(e.Consumer, e.Type), e.MsgID())); err != nil {
 		log.Fatal(err)
 	}
-	if err := m.Run(ctx); err != nil {
+	if err := engine.Of(m).Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 	// Output:

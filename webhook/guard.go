@@ -12,7 +12,7 @@ import (
 
 	"code.dny.dev/ssrf"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/text/setting"
 )
 
@@ -126,7 +126,7 @@ func (g *guard) dial(ctx context.Context, network, address string) (net.Conn, er
 	if err != nil {
 		return nil, err
 	}
-	if own, ok := g.resolver.(*sibling.Network); ok {
+	if own, ok := g.resolver.(*tuning.Network); ok {
 		return own.Dial()
 	}
 	canonical, _ := canonicalHost(host)

@@ -12,7 +12,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 	"golang.org/x/time/rate"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
@@ -240,7 +240,7 @@ func postpone(d time.Duration, code, format string, args ...any) error {
 }
 
 // holdBack postpones an event for a reason that the application has not planned.
-func holdBack(d time.Duration, why error) error { return mesh.Postpone(d, sibling.Fault{Err: why}) }
+func holdBack(d time.Duration, why error) error { return mesh.Postpone(d, invoke.Fault{Err: why}) }
 
 // jitter returns a random duration between d/2 and 3d/2, so that events postponed together do not return together.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }

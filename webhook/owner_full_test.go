@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -36,7 +38,7 @@ func TestOwnerKeepsRetryingUnlessItLimitsItsAttempts(t *testing.T) {
 	write("limited", 3)
 	m := env.NewMesh()
 	meshtest.Await(t, "a dead letter after three attempts", func() bool {
-		dead, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+		dead, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 		return err == nil && len(dead) == 1 && dead[0].Consumer == "limited" && dead[0].RetryCount == 3
 	})
 }

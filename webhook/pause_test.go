@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -31,10 +32,10 @@ func TestPauseHoldsARequestThatWaitsForItsEndpoint(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	m, _ := env.Handle(webhook.Subscription(webhook.Config{Endpoint: to}))
 	meshtest.Await(t, "both events to be taken", func() bool {
-		s, err := m.Subscription(t.Context(), "webhook")
+		s, err := engine.Of(m).Registry.Subscription(t.Context(), "webhook")
 		return err == nil && s.Durable != nil && s.Durable.AckPending == 2 && len(came) == 1
 	})
-	if _, err := m.PauseSubscription(t.Context(), "webhook", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "webhook", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(2 * time.Second) // within which a pause reaches every process
@@ -44,7 +45,7 @@ func TestPauseHoldsARequestThatWaitsForItsEndpoint(t *testing.T) {
 	if len(came) > 1 {
 		t.Fatal("a request was sent during the pause")
 	}
-	if _, err := m.ResumeSubscription(t.Context(), "webhook"); err != nil {
+	if _, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "webhook"); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 2)

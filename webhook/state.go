@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
@@ -295,6 +296,6 @@ func (s States) Forget(ctx context.Context, subscription, endpoint string) error
 
 func (s States) bucket() *kv.Bucket { return kv.Open(s.m.JetStream(), s.m.Names.FloorsBucket()) }
 
-func (s States) documents() mesh.Documents {
-	return mesh.Documents{Mesh: s.m, Bucket: s.m.Names.FloorsBucket()}
+func (s States) documents() engine.Documents {
+	return engine.Documents{Mesh: s.m, Bucket: s.m.Names.FloorsBucket()}
 }

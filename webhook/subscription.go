@@ -15,9 +15,10 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -89,7 +90,7 @@ func Subscription(cfg Config) mesh.Subscription {
 		cfg.Name = cfg.Consumer
 	}
 	h, err := newHandler(cfg)
-	s := meshaccess.Private.BuiltIn(mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle))
+	s := engine.BuiltIn(mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle))
 	s.Name = cfg.Name
 	s.Unordered = true // an aggregate's events may go to different endpoints
 	s.MaxAttempts = cmp.Or(cfg.MaxAttempts, defaultMaxAttempts)
@@ -104,7 +105,7 @@ func Subscription(cfg Config) mesh.Subscription {
 		s.Concurrency += 2 * r.Concurrency
 	}
 	s.Concurrency = min(s.Concurrency, 10_000)
-	return s.AtEnd(h.close)
+	return engine.AtEnd(s, h.close)
 }
 
 // Validate checks the settings. The error joins a [mesh.FieldError] for each invalid one.
@@ -244,10 +245,10 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		d.Payload = body
 		d.ContentType = mesh.DefaultContentType
 	}
-	meshaccess.Private.SetWaiting(&d, true)
+	consume.CallOf(d.Call).SetWaiting(true)
 	maySend := func() bool { // called after all waits, also for each event of a batch
-		meshaccess.Private.SetWaiting(&d, false)
-		return meshaccess.Private.MaySend(ctx, &d)
+		consume.CallOf(d.Call).SetWaiting(false)
+		return consume.CallOf(d.Call).MaySend(ctx)
 	}
 	send := func(e *mesh.Event, maySend func() bool) (*Attempt, error) {
 		return l.try(ctx, d.Stopping(), maySend, func() *Attempt { return to.send(ctx, e, d.Attempt) })

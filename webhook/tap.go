@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -108,7 +108,7 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 		cfg.Consumers = []string{defaultConsumer}
 	}
 	for _, consumer := range cfg.Consumers {
-		s := meshaccess.Private.BuiltIn(of(consumer))
+		s := engine.BuiltIn(of(consumer))
 		if err != nil {
 			return append(list, s.Invalid(err))
 		}
@@ -117,7 +117,7 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 		s.Concurrency = min(h.endpoints[defaultKey].Concurrency*max(cfg.Batch, 1), 10_000)
 		list = append(list, s)
 	}
-	list[0] = list[0].AtEnd(h.close)
+	list[0] = engine.AtEnd(list[0], h.close)
 	return list
 }
 

@@ -22,6 +22,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -190,7 +191,7 @@ func TestRevocationIsCopiedFirst(t *testing.T) {
 		t.Errorf("the token is %s and was %q when it was copied (error %v); want revoked, and active when copied", f.state(leaked), states, err)
 	}
 
-	data, _, _, err := mesh.Documents{Mesh: f.m, Bucket: "mesh-admin"}.Get(t.Context(), "token."+halfway)
+	data, _, _, err := engine.Documents{Mesh: f.m, Bucket: "mesh-admin"}.Get(t.Context(), "token."+halfway)
 	if err != nil {
 		t.Fatal(err)
 	}

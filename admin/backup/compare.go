@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/mesh"
 )
 
 // A difference lists the keys on which a bucket and its copies in Postgres disagree.
@@ -40,7 +40,7 @@ func (b *Backup) stream(ctx context.Context, k *Kind) (jetstream.Stream, error) 
 	name := k.documents(b.cfg.Mesh).Stream()
 	s, err := b.cfg.Mesh.JetStream().Stream(ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, &mesh.TopologyError{Stream: name, Missing: true}
+		return nil, &meshtype.TopologyError{Stream: name, Missing: true}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("backup: open stream %s: %w", name, err)

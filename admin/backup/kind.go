@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
@@ -37,8 +38,8 @@ var kinds = []*Kind{Token, Rule, EventType, Endpoint, State}
 func (k *Kind) String() string { return k.name }
 
 // documents returns the kind's bucket, which may also hold documents of other kinds.
-func (k *Kind) documents(m *mesh.Mesh) mesh.Documents {
-	return mesh.Documents{Mesh: m, Bucket: k.bucket(m.Names)}
+func (k *Kind) documents(m *mesh.Mesh) engine.Documents {
+	return engine.Documents{Mesh: m, Bucket: k.bucket(m.Names)}
 }
 
 func (k *Kind) id(key string) string { return strings.TrimPrefix(key, k.prefix) }

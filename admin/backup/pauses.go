@@ -9,8 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -38,7 +39,7 @@ type pauseDifference struct {
 	digest     string           // of the listing
 }
 
-func (b *Backup) registry() *registry.Registry { return meshaccess.Engine(b.cfg.Mesh).Registry }
+func (b *Backup) registry() *registry.Registry { return engine.Of(b.cfg.Mesh).Registry }
 
 func (b *Backup) pauseCopies(ctx context.Context) (map[string]*row, error) {
 	return b.query(ctx, pause, `
@@ -56,7 +57,7 @@ type pauseListing struct {
 
 func (b *Backup) listPauses(ctx context.Context) (l pauseListing, err error) {
 	s, err := b.stream(ctx, pause)
-	if errors.As(err, new(*mesh.TopologyError)) {
+	if errors.As(err, new(*meshtype.TopologyError)) {
 		return l, nil
 	}
 	if err != nil {
@@ -260,7 +261,7 @@ func (b *Backup) RestorePauses(ctx context.Context, t mesh.Topology, rest func()
 	if len(lost) == 0 {
 		return nil, rest()
 	}
-	if err := meshaccess.Engine(b.cfg.Mesh).Topology.CreateCheckpoints(ctx, t); err != nil {
+	if err := engine.Of(b.cfg.Mesh).Topology.CreateCheckpoints(ctx, t); err != nil {
 		return nil, err
 	}
 	set := func() error {

@@ -16,10 +16,11 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -65,7 +66,7 @@ func (f *pausedMesh) restart(meanwhile func() error) {
 func (f *pausedMesh) loseStore() { f.restart(func() error { return os.RemoveAll(f.dir) }) }
 
 func (f *pausedMesh) createStreams() error {
-	return f.m.ApplyTopology(f.t.Context(), meshtest.Topology)
+	return engine.Of(f.m).Topology.ApplyTopology(f.t.Context(), meshtest.Topology)
 }
 
 // place makes durables, as a starting service does. The subscription audit is a tap.
@@ -80,13 +81,13 @@ func (f *pausedMesh) place(names ...string) {
 		}
 		subs = append(subs, sub)
 	}
-	f.must(nil, f.NewMesh().Place(f.t.Context(), subs...))
+	f.must(nil, engine.Of(f.NewMesh()).Place(f.t.Context(), subs...))
 }
 
 func (f *pausedMesh) pause(names ...string) {
 	f.t.Helper()
 	for _, name := range names {
-		f.must(f.m.PauseSubscription(f.t.Context(), name, f.until))
+		f.must(engine.Of(f.m).Registry.PauseSubscription(f.t.Context(), name, f.until, ""))
 	}
 }
 
@@ -100,7 +101,7 @@ func (f *pausedMesh) expectLost(b *backup.Backup, want ...string) {
 
 func (f *pausedMesh) expectPausedUntil(name string, want time.Time) {
 	f.t.Helper()
-	s, err := f.m.Subscription(f.t.Context(), name)
+	s, err := engine.Of(f.m).Registry.Subscription(f.t.Context(), name)
 	if err != nil || s.Durable == nil || !s.Durable.PausedUntil.Equal(want) {
 		f.t.Errorf("%s has the durable %+v, %v; want a pause until %v", name, s.Durable, err, want)
 	}
@@ -116,15 +117,15 @@ func TestOnlyPausesInForceComeBack(t *testing.T) {
 	t.Parallel()
 	f, ctx := newPausedMesh(t), t.Context()
 	b, queue := f.backup(), hookstream.QueuePrefix+"1"
-	checkpoints := meshaccess.Engine(f.m).Registry.Checkpoints
+	checkpoints := engine.Of(f.m).Registry.Checkpoints
 	names := []string{"audit", "mail", "resumed", "expired", "moving", "removed"}
 	f.place(names...)
 	f.must(nil, hookqueue.Of(f.m).Register(ctx, queue, []string{"mail"}))
 	f.pause(append(names, queue)...)
 	f.expectLost(b)
 
-	f.must(f.m.ResumeSubscription(ctx, "resumed"))
-	f.must(nil, f.m.RemoveSubscription(ctx, "removed", mesh.RemoveOptions{Forget: true}))
+	f.must(engine.Of(f.m).Registry.ResumeSubscription(ctx, "resumed"))
+	f.must(nil, engine.Of(f.m).Registry.RemoveSubscription(ctx, "removed", meshtype.RemoveOptions{Forget: true}))
 	f.must(nil, checkpoints.Set(ctx, floors.ChangeJournal, map[string]any{"pauses": map[string]time.Time{"moving": {}, "mail": f.until}}))
 	f.expectLost(b)
 	f.must(f.Pool.Exec(ctx, `update mesh.admin_backup set document = document::jsonb || '{"until": "2020-01-01T00:00:00Z"}' where key like '%.expired'`))
@@ -175,15 +176,15 @@ func TestDecisionInOneOutboxEndsTheLossInAll(t *testing.T) {
 	f.expectLost(billing, names...)
 
 	sooner := f.until.Add(-time.Minute)
-	f.must(f.m.ResumeSubscription(ctx, "sms"))
-	f.must(f.m.PauseSubscription(ctx, "paused-anew", sooner))
+	f.must(engine.Of(f.m).Registry.ResumeSubscription(ctx, "sms"))
+	f.must(engine.Of(f.m).Registry.PauseSubscription(ctx, "paused-anew", sooner, ""))
 	f.expectLost(shop, "mail")
 	f.must(shop.RestorePauses(ctx, meshtest.Topology, f.createStreams))
 	f.expectPausedUntil("mail", f.until)
 	f.expectPausedUntil("paused-anew", sooner)
 	f.expectPausedUntil("sms", time.Time{})
 
-	f.must(f.m.ResumeSubscription(ctx, "mail")) // before billing's admin server has seen the restored pause
+	f.must(engine.Of(f.m).Registry.ResumeSubscription(ctx, "mail")) // before billing's admin server has seen the restored pause
 	f.expectLost(billing)
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -84,7 +85,7 @@ func (b *Backup) Preview(ctx context.Context, partial bool, report func(Restored
 	withEndpoint := map[string]bool{} // the keys of the states that come back with their endpoint
 	for _, k := range kinds {
 		diff, err := b.diff(ctx, k)
-		if errors.As(err, new(*mesh.TopologyError)) {
+		if errors.As(err, new(*meshtype.TopologyError)) {
 			var copies map[string]*row
 			copies, err = b.rows(ctx, k, k.prefix)
 			diff = &difference{lost: slices.Sorted(maps.Keys(copies))}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -25,7 +26,7 @@ func adminServer() (url, token string, stop func()) {
 	check(err)
 	db := must(pgxpool.New(ctx, databaseURL))
 	m := must(mesh.New(nc, mesh.Config{}))
-	check(m.ApplyTopology(ctx, meshtest.Topology))
+	check(engine.Of(m).Topology.ApplyTopology(ctx, meshtest.Topology))
 	a := must(admin.New(admin.Config{DB: db, Mesh: m}))
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	var running sync.WaitGroup

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -20,7 +21,7 @@ func (s *Server) awaitAdmission(ctx context.Context, m *mesh.Mesh, console net.L
 		err := s.cfg.Schema.RefuseCopy(ctx, s.cfg.DB)
 		unanswered := err != nil && !errors.Is(err, outbox.ErrCopy)
 		if err == nil {
-			err = m.Place(ctx, s.cfg.Subscriptions...) // or the relay would take the first events for those of an unknown consumer
+			err = engine.Of(m).Place(ctx, s.cfg.Subscriptions...) // or the relay would take the first events for those of an unknown consumer
 		}
 		switch {
 		case err == nil:

@@ -11,9 +11,9 @@ import (
 
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -87,7 +87,7 @@ func (s *Server) watch(ctx context.Context, report lasterror.Report, find func(c
 func (s *Server) subscriptionNames() []string {
 	names := []string{}
 	for _, sub := range s.cfg.Subscriptions {
-		if !meshaccess.Private.IsTask(sub) && meshaccess.Private.ReadModelOf(sub) == "" {
+		if !engine.IsTask(sub) && engine.ReadModelOf(sub) == "" {
 			names = append(names, sub.Name)
 		}
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/internal/diagnose/health"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/service"
 )
@@ -55,7 +55,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, times: defaultTimes, patience: time.Minute, monitor: health.NewEmptyMonitor(cfg.Logger), startup: startup.New()}
-	s.cfg.Subscriptions, s.atEnd = meshaccess.Private.Reusable(cfg.Subscriptions)
+	s.cfg.Subscriptions, s.atEnd = engine.Reusable(cfg.Subscriptions)
 	s.state.Store(&state{text: "Run has not been called"})
 	s.monitor.Checker.Note = func() string { return s.state.Load().text }
 	s.monitor.Checker.More = func() []string {

@@ -5,6 +5,7 @@ package embedded_test
 import (
 	"context"
 	"errors"
+	"jetmesh"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,11 +16,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh"
 	"jetmesh/admin"
 	"jetmesh/admin/embedded"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -51,7 +53,7 @@ func TestFirstStartNeedsOnlyPostgresAndLogsNoWarning(t *testing.T) {
 		}
 	}
 	m := connect(t, natsURL)
-	if err := m.VerifyTopology(t.Context(), mesh.Topology{MaxBytes: 256 << 20}); err != nil || !strings.Contains(natsURL, "@127.0.0.1:") {
+	if err := engine.Of(m).Topology.VerifyTopology(t.Context(), mesh.Topology{MaxBytes: 256 << 20}); err != nil || !strings.Contains(natsURL, "@127.0.0.1:") {
 		t.Errorf("the command line's URL gives %v, want small streams on loopback", err)
 	}
 	m.Conn().Close()
@@ -62,7 +64,7 @@ func TestFirstStartNeedsOnlyPostgresAndLogsNoWarning(t *testing.T) {
 	}
 
 	again := s.start("again", embedded.Config{Dir: first.dir, Mesh: mesh.Config{Topology: mesh.Topology{MaxBytes: 300 << 20}}}).awaitActive()
-	if err := connect(t, again.variable("JETMESH_NATS_URL")).VerifyTopology(t.Context(), mesh.Topology{MaxBytes: 300 << 20}); err != nil {
+	if err := engine.Of(connect(t, again.variable("JETMESH_NATS_URL"))).Topology.VerifyTopology(t.Context(), mesh.Topology{MaxBytes: 300 << 20}); err != nil {
 		t.Errorf("the stream did not get its new size: %v", err)
 	}
 	if again.logged("created the first token") || again.console(eventsPath, token) != 200 {
@@ -125,10 +127,10 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 		return u
 	}
 	m := connect(t, url(mesh.RoleAdmin))
-	if _, err := m.ChangeStreams(t.Context(), mesh.Topology{MaxBytes: 512 << 20}, nil); err != nil {
+	if _, err := engine.Of(m).Topology.ChangeStreams(t.Context(), mesh.Topology{MaxBytes: 512 << 20}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if record, _, err := m.Record(t.Context(), "slow", waiting); err != nil || record == nil || record.ErrorMessage != "not yet" {
+	if record, _, err := engine.Of(m).Ledger.Record(t.Context(), "slow", waiting); err != nil || record == nil || record.ErrorMessage != "not yet" {
 		t.Errorf("the failure record is %+v (%v), want the one from before the move", record, err)
 	}
 	if tokens, err := admin.NewTokens(m, s.Log).List(t.Context()); err != nil || len(tokens) != 1 {
@@ -147,7 +149,7 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 			Subscriptions: append(orders(nil), mailOnly, retrying), Logger: s.Log})
 	})
 	defer stop()
-	letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+	letters, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 	if err != nil || len(letters) != 1 {
 		t.Fatalf("the dead letters are %v (%v), want one", letters, err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/embedded"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -47,7 +48,7 @@ func TestHostLearnsOfTheStartAndTakesTheMetrics(t *testing.T) {
 	if err := server.start().WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := connect(t, server.variable("JETMESH_NATS_URL")).Subscription(t.Context(), "orders"); err != nil {
+	if _, err := engine.Of(connect(t, server.variable("JETMESH_NATS_URL"))).Registry.Subscription(t.Context(), "orders"); err != nil {
 		t.Errorf("after WaitStarted: %v", err)
 	}
 	registry := prometheus.NewRegistry()

@@ -16,6 +16,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/embedded"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -28,7 +30,7 @@ func (i *instance) checkDeadLetters(want int) {
 	t.Helper()
 	m := connect(t, i.variable("JETMESH_NATS_URL"))
 	defer m.Conn().Close()
-	if letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, ""); err != nil || len(letters) != want {
+	if letters, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, ""); err != nil || len(letters) != want {
 		t.Errorf("%s has %d dead letters (%v), want %d", i.name, len(letters), err, want)
 	}
 }
@@ -159,7 +161,7 @@ func TestOustedInstanceWaitsAndKeepsItsHandlersResources(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
 	var ends atomic.Int32
-	first := s.start("first", embedded.Config{Subscriptions: []mesh.Subscription{orders(nil)[0].AtEnd(func() { ends.Add(1) })}}).awaitActive()
+	first := s.start("first", embedded.Config{Subscriptions: []mesh.Subscription{engine.AtEnd(orders(nil)[0], func() { ends.Add(1) })}}).awaitActive()
 	setLease := func(assignments string) {
 		if _, err := s.Pool.Exec(t.Context(), `update mesh.admin_backup set `+assignments+` where bucket = 'embedded'`); err != nil {
 			t.Fatal(err)

@@ -13,6 +13,8 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -99,8 +101,8 @@ func applyTopology(ctx context.Context, m *mesh.Mesh, want mesh.Topology) error 
 	sizes.MaxDeadBytes = cmp.Or(want.MaxDeadBytes, 64<<20)
 	sizes.MaxLedger = cmp.Or(want.MaxLedger, 32<<20)
 	err := upkeep.AwaitTopology(ctx, m, sizes)
-	if _, differs := errors.AsType[*mesh.TopologyError](err); differs {
-		_, err = m.ChangeStreams(ctx, want, nil)
+	if _, differs := errors.AsType[*meshtype.TopologyError](err); differs {
+		_, err = engine.Of(m).Topology.ChangeStreams(ctx, want, nil)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/embedded"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -18,7 +19,7 @@ func TestNewFolderKeepsAPause(t *testing.T) {
 	cfg := embedded.Config{Subscriptions: orders(nil)}
 	old := s.start("old", cfg).awaitActive()
 	old.operate(func(m *mesh.Mesh) error {
-		_, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour))
+		_, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour), "")
 		return err
 	})
 	meshtest.Await(t, "the pause's copy", func() (copied bool) {
@@ -27,7 +28,7 @@ func TestNewFolderKeepsAPause(t *testing.T) {
 	})
 	old.stop()
 	s.start("next", cfg).awaitActive().operate(func(m *mesh.Mesh) error {
-		sub, err := m.Subscription(t.Context(), "orders")
+		sub, err := engine.Of(m).Registry.Subscription(t.Context(), "orders")
 		if sub.Durable == nil || !sub.Durable.Paused {
 			t.Errorf("the durable is %+v, want a paused one", sub.Durable)
 		}

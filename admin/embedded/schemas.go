@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/diagnose/lasterror"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -27,18 +27,20 @@ func (s *Server) watchOtherSchemas(ctx context.Context, m *mesh.Mesh) (stop func
 		asked := map[any]bool{}
 		for _, sub := range s.cfg.Subscriptions {
 			user := "subscriber " + sub.Name
-			if meshaccess.Private.IsTask(sub) {
+			if engine.IsTask(sub) {
 				user = "Recur"
 			}
-			for _, db := range meshaccess.Private.Databases(sub) {
-				schema, _, _ := strings.Cut(db.Inbox(), "@")
-				if schema == string(s.cfg.Schema) || db.Shared() || asked[db.Identity()] {
-					continue
-				}
-				asked[db.Identity()] = true
-				if s.missesEventsOf(ctx, m, db, schema) {
-					return fmt.Sprintf("%s has a client on schema %s, whose events never reach this service: Config.Schema is %s", user, schema, s.cfg.Schema)
-				}
+			db := engine.Database(sub)
+			if db == nil {
+				continue
+			}
+			schema, _, _ := strings.Cut(db.Inbox(), "@")
+			if schema == string(s.cfg.Schema) || db.Shared() || asked[db.Identity()] {
+				continue
+			}
+			asked[db.Identity()] = true
+			if s.missesEventsOf(ctx, m, db, schema) {
+				return fmt.Sprintf("%s has a client on schema %s, whose events never reach this service: Config.Schema is %s", user, schema, s.cfg.Schema)
 			}
 		}
 		return ""
@@ -50,7 +52,7 @@ func (s *Server) watchOtherSchemas(ctx context.Context, m *mesh.Mesh) (stop func
 
 // missesEventsOf reports whether db is in this service's database and has events, but no relay on the embedded NATS.
 // After an error it returns false, since the handlers report the faults of their servers.
-func (s *Server) missesEventsOf(ctx context.Context, m *mesh.Mesh, db sibling.Database, schema string) bool {
+func (s *Server) missesEventsOf(ctx context.Context, m *mesh.Mesh, db handlerdb.Database, schema string) bool {
 	state, err := db.RelayState(ctx)
 	if err != nil || !state.HasEvents {
 		return false

@@ -18,6 +18,8 @@ import (
 
 	"jetmesh/admin/embedded"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -95,7 +97,7 @@ func TestDeployTurnsOrderOn(t *testing.T) {
 		i := s.start("shop", embedded.Config{Dir: dir, Subscriptions: subs}).awaitActive()
 		s.AwaitStatus(id, "dispatched")
 		i.operate(func(m *mesh.Mesh) error {
-			list, err := m.Durables(t.Context())
+			list, err := engine.Of(m).Registry.Durables(t.Context())
 			if len(list) != 1 || list[0].Ordered != ordered {
 				t.Errorf("the durables are %+v, want one with Ordered %t", list, ordered)
 			}
@@ -114,7 +116,7 @@ func TestRefusedSubscriptionLeavesNATSToTheOperator(t *testing.T) {
 	renamed[0].Name = "sales"
 	next := s.start("next", embedded.Config{Dir: old.dir, Subscriptions: renamed}).awaitReadyz(503, "waiting for an operator")
 	next.operate(func(m *mesh.Mesh) error {
-		_, err := m.EndSubscription(t.Context(), "orders", mesh.RemoveOptions{})
+		_, err := engine.Of(m).Registry.EndSubscription(t.Context(), "orders", meshtype.RemoveOptions{})
 		return err
 	})
 	next.awaitActive()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/lasterror"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 )
 
 const (
@@ -44,7 +44,7 @@ func (n *Notifier) noteResult(it *notice, err error, givenUp bool) {
 
 // reportBrokenReceivers tells overview and doctor of receivers that get nothing, since no alert can.
 func (n *Notifier) reportBrokenReceivers() (stop func()) {
-	engine := meshaccess.Engine(n.m)
+	engine := engine.Of(n.m)
 	reporter := lasterror.Reporter{
 		Report: lasterror.Report{Instance: engine.Bus.Instance, Role: lasterror.Notifier},
 		Conn:   n.m.Conn(), Bucket: engine.Registry.Checkpoints.Bucket, Now: n.m.Now, Check: n.checkReceivers,

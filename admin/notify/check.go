@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/setting"
-	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
 
@@ -111,6 +112,6 @@ func (n *Notifier) unknownConsumer(ctx context.Context, consumer string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	durables, err := n.m.Durables(ctx)
-	return err == nil && !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return slices.Contains(d.Consumers, consumer) })
+	durables, err := engine.Of(n.m).Registry.Durables(ctx)
+	return err == nil && !slices.ContainsFunc(durables, func(d meshtype.Durable) bool { return slices.Contains(d.Consumers, consumer) })
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -20,8 +21,8 @@ type erasure struct {
 	Covers                     func(*Notification) bool // reports whether a notification is about the aggregate
 }
 
-func (e erasure) bucket() mesh.Documents {
-	return mesh.Documents{Mesh: e.Mesh, Bucket: e.Mesh.Names.RulesBucket()}
+func (e erasure) bucket() engine.Documents {
+	return engine.Documents{Mesh: e.Mesh, Bucket: e.Mesh.Names.RulesBucket()}
 }
 
 // find lists the keys of the documents that hold error texts of the aggregate.

@@ -12,6 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -42,13 +44,13 @@ func TestProgramsAreNotifiedOfEachGiveUp(t *testing.T) {
 	retried.NextRetryAt = time.Now().Add(time.Hour)
 	atTap.Subscription = "audit"
 	replayed.Generation = 1
-	mended.Status = mesh.RecordDispatched
+	mended.Status = meshtype.RecordDispatched
 	mended.Exhausted = false
 	mended.RetryCount = 1
 	mended.Attempts = []mesh.Attempt{{StartedAt: m.Now(), ErrorCode: mesh.CodeError}}
 	for _, step := range []struct {
 		what   string
-		record mesh.Record
+		record meshtype.Record
 		want   int
 	}{
 		{"the first failure", retried, 1},
@@ -82,7 +84,7 @@ func TestExhaustedCopiesOfATapAreOneIncident(t *testing.T) {
 		return mesh.Permanent(errors.New("disk full"))
 	})))
 	meshtest.Await(t, "the tap", func() bool { // what was published before it began is not its own
-		list, err := m.Durables(ctx)
+		list, err := engine.Of(m).Registry.Durables(ctx)
 		return err == nil && len(list) == 1
 	})
 	env.Relay(outbox.RelayConfig{})
@@ -90,7 +92,7 @@ func TestExhaustedCopiesOfATapAreOneIncident(t *testing.T) {
 	for _, w := range env.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
 		copies = append(copies, taps.CopyID(uuid.MustParse(w.Row.ID), "audit-on-orders").String())
 	}
-	meshtest.Await(t, "two dead letters", func() bool { return must(m.DeadLetterDepths(ctx))["audit"] == 2 })
+	meshtest.Await(t, "two dead letters", func() bool { return must(engine.Of(m).DeadLetters.DeadLetterDepths(ctx))["audit"] == 2 })
 	for _, id := range copies {
 		env.AwaitStatus(id, outbox.StatusFailed)
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"time"
-
-	"jetmesh/admin/internal/verdict"
 )
 
 // QuickRetries makes the backoff short.
@@ -42,9 +40,6 @@ func (n *Notifier) SurveyByHand(clock func() time.Time) {
 	n.surveyInterval = 0
 	n.surveyClock = clock
 }
-
-// AlertOn stands in for the overview. Call it before Run.
-func (n *Notifier) AlertOn(current func(context.Context) verdict.Verdict) { n.verdict = current }
 
 // Hide stands in for the lists of hidden fields. Call it before Run.
 func (n *Notifier) Hide(hide func(source, text string) string) {

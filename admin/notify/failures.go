@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
@@ -148,8 +149,8 @@ func firstFailure(attempts []mesh.Attempt, retries int) (first, last mesh.Attemp
 // Failures that an operator set by hand are not reported.
 
 func decodeEventFailure(_ string, data []byte) (about Notification, firstFailedAt time.Time, ok bool) {
-	var r mesh.Record
-	if json.Unmarshal(data, &r) != nil || r.Status == mesh.RecordFailed && r.Marked || ledger.CallsNobody(&r) {
+	var r meshtype.Record
+	if json.Unmarshal(data, &r) != nil || r.Status == meshtype.RecordFailed && r.Marked || ledger.CallsNobody(&r) {
 		return about, firstFailedAt, false
 	}
 	about = Notification{
@@ -157,10 +158,10 @@ func decodeEventFailure(_ string, data []byte) (about Notification, firstFailedA
 		AggregateType: r.AggregateType, AggregateID: r.AggregateID, IdempotencyKey: r.IdempotencyKey, Status: r.Status, RetryCount: r.RetryCount,
 		MaxRetries: r.MaxRetries, NextRetryAt: r.NextRetryAt, TraceID: r.TraceID, ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage,
 	}
-	if r.Status == mesh.RecordFailed && r.Exhausted || ledger.FunctionFails(&r) {
+	if r.Status == meshtype.RecordFailed && r.Exhausted || ledger.FunctionFails(&r) {
 		about.givenUp = fmt.Sprintf("%s.%d", r.Subscription, r.Generation)
 	}
-	return about.withAttempts(r.Status == mesh.RecordFailed, r.Attempts)
+	return about.withAttempts(r.Status == meshtype.RecordFailed, r.Attempts)
 }
 
 func decodeCommandFailure(_ string, data []byte) (about Notification, firstFailedAt time.Time, ok bool) {

@@ -20,6 +20,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -33,7 +35,7 @@ func newMesh(t *testing.T) (*mesh.Mesh, *nats.Conn) {
 	m := meshOn(t, nc)
 	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
 	defer cancel()
-	if err := m.ApplyTopology(ctx, meshtest.Topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(ctx, meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	return m, nc
@@ -102,7 +104,7 @@ func create(t *testing.T, n *notify.Notifier, r notify.Rule) (made notify.Rule) 
 }
 
 // record stores a failure record as a handler does.
-func record(t *testing.T, m *mesh.Mesh, r mesh.Record) {
+func record(t *testing.T, m *mesh.Mesh, r meshtype.Record) {
 	t.Helper()
 	if r.UpdatedAt.IsZero() {
 		r.UpdatedAt = m.Now()
@@ -117,9 +119,9 @@ func record(t *testing.T, m *mesh.Mesh, r mesh.Record) {
 	})
 }
 
-func failed(id string) mesh.Record {
-	return mesh.Record{EventID: id, Subscription: "billing", Source: "box", Consumer: "billing", EventType: "OrderPlaced", AggregateType: "Order", AggregateID: "O-1",
-		Status: mesh.RecordFailed, RetryCount: 1, MaxRetries: 3, ErrorCode: mesh.CodeError, ErrorMessage: "no stock"}
+func failed(id string) meshtype.Record {
+	return meshtype.Record{EventID: id, Subscription: "billing", Source: "box", Consumer: "billing", EventType: "OrderPlaced", AggregateType: "Order", AggregateID: "O-1",
+		Status: meshtype.RecordFailed, RetryCount: 1, MaxRetries: 3, ErrorCode: mesh.CodeError, ErrorMessage: "no stock"}
 }
 
 // calm waits until everything that failed was read, and everything to be told was.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine"
 )
 
 // play surveys each minute of five hours. The script says from which minute on what is found.
@@ -70,7 +70,7 @@ func TestWhenAnIncidentAlerts(t *testing.T) {
 
 func TestLaneKeepsAnIncidentInOrderAndObeysRetryAfter(t *testing.T) {
 	t.Parallel()
-	v, now, to := newView(mesh.Documents{}), time.Now(), Receiver{Kind: KindEmail}
+	v, now, to := newView(engine.Documents{}), time.Now(), Receiver{Kind: KindEmail}
 	add := func(incident string, at time.Duration) *notice {
 		it := newNotice(&Rule{}, to, incident+at.String(), now.Add(at), time.Hour)
 		it.Alert = &Alert{Incident: incident, At: now.Add(at)}
@@ -108,7 +108,7 @@ func TestStoredNoticesWithoutAnAlertAreSentButPageNobody(t *testing.T) {
 
 func TestFirstFailuresLeaveRoomForGiveUps(t *testing.T) {
 	t.Parallel()
-	v, to := newView(mesh.Documents{}), Receiver{Kind: KindSubject}
+	v, to := newView(engine.Documents{}), Receiver{Kind: KindSubject}
 	for givenUp, want := range []int{maxWaitingPerReceiver, finalFailureReserve} {
 		for v.countWaiting() <= want && !v.isFull(to.id(), givenUp == 1) {
 			v.set(&notice{Receiver: &to, key: strconv.Itoa(v.countWaiting()), revision: 1})

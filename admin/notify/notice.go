@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -108,7 +109,7 @@ func (n *notice) planRetry(f invoke.Failure, attempts int, now time.Time) bool {
 		n.HoldUntil = now.Add(f.Delay)
 	}
 	f.Delay = -1 // Retry-After pauses the receiver's queue, and must not shorten the backoff
-	rec := mesh.Record{RetryCount: n.Attempts - 1, MaxRetries: cmp.Or(attempts, math.MaxInt), UpdatedAt: now}
+	rec := meshtype.Record{RetryCount: n.Attempts - 1, MaxRetries: cmp.Or(attempts, math.MaxInt), UpdatedAt: now}
 	rec.FailWith(&f, backoff)
 	if rec.Exhausted {
 		return false

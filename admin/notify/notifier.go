@@ -19,7 +19,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/verdict"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/check"
+	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
@@ -37,7 +39,7 @@ type Config struct {
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // default "mesh"
 	// Failures and Commands let the notifier reuse views that the caller runs. By default it runs its own.
-	Failures *mesh.View
+	Failures *failureview.View
 	Commands *command.View
 
 	// HTTP sends webhooks. It must restrict the addresses that it reaches, since a rule's target may have been set with
@@ -129,12 +131,12 @@ func New(cfg Config) (*Notifier, error) {
 		return nil, err
 	}
 	n := &Notifier{
-		Rules: NewRules(cfg.Mesh), cfg: cfg, m: cfg.Mesh, log: cfg.Logger, view: newView(mesh.Documents{Mesh: cfg.Mesh, Bucket: cfg.Mesh.Names.RulesBucket()}), busy: map[string]bool{},
+		Rules: NewRules(cfg.Mesh), cfg: cfg, m: cfg.Mesh, log: cfg.Logger, view: newView(engine.Documents{Mesh: cfg.Mesh, Bucket: cfg.Mesh.Names.RulesBucket()}), busy: map[string]bool{},
 		sinks:          map[string]sink{KindSubject: subjectSink{cfg.Mesh}, KindWebhook: webhookSink{cfg.HTTP}, KindEmail: emailSink{cfg.SMTP}},
 		surveyInterval: surveyInterval, surveyClock: cfg.Mesh.Now, warned: map[string]time.Time{}, broken: map[string]brokenReceiver{},
 	}
 	if cfg.Failures == nil {
-		n.cfg.Failures = mesh.NewView(n.m)
+		n.cfg.Failures = engine.NewView(n.m)
 		n.ownViews = append(n.ownViews, n.cfg.Failures.Run)
 	}
 	if cfg.Commands == nil {

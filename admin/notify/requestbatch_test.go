@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -15,7 +16,7 @@ func TestNotifierObeysMaxRequestBatch(t *testing.T) {
 	t.Parallel()
 	_, nc := natstest.StartSmallBatches(t)
 	m := meshOn(t, nc)
-	if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	start(t, notify.Config{Mesh: m})

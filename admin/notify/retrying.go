@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/saga"
 )
@@ -47,7 +47,7 @@ select g.name, g.total, g.since, coalesce((
 ), '')
 from (
 	select name, count(*) as total, min(created_at) as since, (array_agg(id order by created_at desc))[1] as latest from {{schema}}.saga
-	where ` + sibling.FailingSagaSQL + `
+	where ` + eventstate.FailingSagaSQL + `
 	group by name order by since limit 100
 ) g`
 

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -131,12 +132,12 @@ func TestOnlyMatchingRulesTell(t *testing.T) {
 	other.Consumer = "stock"
 	none := failed("e3")
 	none.ErrorCode = mesh.CodeNoHandler
-	for _, r := range []mesh.Record{failed("e1"), other, none} {
+	for _, r := range []meshtype.Record{failed("e1"), other, none} {
 		record(t, m, r)
 	}
 	// A failure whose record was replaced by its success before anybody looked.
 	mended := failed("e4")
-	mended.Status = mesh.RecordDispatched
+	mended.Status = meshtype.RecordDispatched
 	mended.ErrorCode = ""
 	mended.ErrorMessage = ""
 	mended.Attempts = []mesh.Attempt{{Number: 1, StartedAt: m.Now(), ErrorCode: mesh.CodeTimeout}, {Number: 2, StartedAt: m.Now()}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh"
 )
@@ -25,13 +26,13 @@ const ruleKey = "rule."
 // Rules stores the rules in the KV bucket mesh-rules, one document each. Its methods are safe for concurrent use.
 // Changes are compare-and-set: of two concurrent changes, one gets [mesh.ErrConflict].
 type Rules struct {
-	bucket mesh.Documents
+	bucket engine.Documents
 	set    *kv.Set
 }
 
 // NewRules returns the rule store of a mesh. The mesh's connection needs the admin role.
 func NewRules(m *mesh.Mesh) Rules {
-	return Rules{mesh.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}, kv.OpenSet(m.JetStream(), m.Names.RulesBucket(), ruleKey+"*")}
+	return Rules{engine.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}, kv.OpenSet(m.JetStream(), m.Names.RulesBucket(), ruleKey+"*")}
 }
 
 // List reads all rules, the oldest first.

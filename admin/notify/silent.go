@@ -70,8 +70,8 @@ func (p *problem) pointTo(outbox string) {
 	p.Link += separator + "outbox=" + url.QueryEscape(outbox)
 }
 
-// forgetOutbox deletes the findings of a retired outbox, so that its incidents end.
-func (n *Notifier) forgetOutbox(ctx context.Context, source string) error {
+// ForgetOutbox deletes the findings of a retired outbox, so that its incidents end.
+func (n *Notifier) ForgetOutbox(ctx context.Context, source string) error {
 	revisions := map[string]uint64{}
 	err := n.view.bucket.All(ctx, findingsKey+"*", func(key string, data []byte, revision uint64) {
 		var f findings

@@ -8,9 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
@@ -26,14 +25,14 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 			_, stopRelay := env.Relay(outbox.RelayConfig{})
 			var source string
 			meshtest.Await(t, "the relay's durable", func() bool {
-				readers, _ := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+				readers, _ := engine.Of(m).Registry.OutcomeReaders(ctx)
 				for _, r := range readers {
 					source = r.Source
 				}
 				return source != ""
 			})
 			named := func(n *notify.Notifier) {
-				notifyaccess.Private.NameOutboxes(n, func() map[string]string { return map[string]string{source: "billing", "other": "shop"} })
+				n.NameOutboxes(func() map[string]string { return map[string]string{source: "billing", "other": "shop"} })
 			}
 			n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive, named)
 			create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
@@ -52,7 +51,7 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 				return err == nil
 			})
 			c.skip(10 * time.Minute) // the outbox's findings are stale by now
-			if err := notifyaccess.Private.ForgetOutbox(ctx, n, source); err != nil {
+			if err := n.ForgetOutbox(ctx, source); err != nil {
 				t.Fatal(err)
 			}
 			awaitAlert(t, n, c, hook, "no longer wait for a relay")
@@ -73,7 +72,7 @@ func TestAlertNamesALikelySuccessorAndEndsWithTheTakeover(t *testing.T) {
 	}
 	storeDurable(nil)
 	n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
-		notifyaccess.Private.NameOutboxes(n, func() map[string]string { return map[string]string{old: "billing", successor: "billing-000002"} })
+		n.NameOutboxes(func() map[string]string { return map[string]string{old: "billing", successor: "billing-000002"} })
 	})
 	create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
 	contains(t, awaitAlert(t, n, c, hook, "are not being sent"), "created again, as outbox billing-000002", "outbox retire "+old)

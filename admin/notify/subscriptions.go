@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -20,13 +21,13 @@ const webhooksKey = "webhook endpoints"
 
 // meshHealth has the verdict on each subscription and webhook queue.
 type meshHealth struct {
-	subs    []mesh.SubscriptionState
+	subs    []meshtype.SubscriptionState
 	health  []subhealth.Health // by the index in subs
 	partial bool
 }
 
 func (s *survey) readHealth(ctx context.Context) (*meshHealth, error) {
-	subs, err := s.m.Subscriptions(ctx)
+	subs, err := engine.Of(s.m).Registry.Subscriptions(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +50,7 @@ func (s *survey) subscriptionProblems(context.Context) (found surveyResult, err 
 	for i := range all.subs {
 		sub, h := &all.subs[i], &all.health[i]
 		for _, consumer := range sub.Consumers {
-			owned[consumer] = owned[consumer] || sub.Kind == mesh.KindOwner && sub.Exists()
+			owned[consumer] = owned[consumer] || sub.Kind == meshtype.KindOwner && sub.Exists()
 		}
 		c, unserved := h.Find(subhealth.NoProcess)
 		if !unserved || c.Level != subhealth.Attention || h.Waiting == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/outboxname"
 	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/pg/pgoutage"
@@ -20,7 +21,6 @@ import (
 	"jetmesh/internal/text/consoleurl"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -142,7 +142,7 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 			covered = append(covered, o.Sources...)
 		}
 	}
-	groups, fresh := s.cfg.Failures.GroupsBeside(mesh.RecordFilter{Status: mesh.RecordFailed}, covered)
+	groups, fresh := s.cfg.Failures.GroupsBeside(meshtype.RecordFilter{Status: meshtype.RecordFailed}, covered)
 	if fresh.Stale {
 		found.partial = true
 		return found, nil
@@ -301,7 +301,7 @@ func (s *survey) webhookProblems(context.Context) (found surveyResult, err error
 		}
 		p.Link = s.link(nil, "webhooks", id)
 		p.sample = func() string {
-			records, _, _, _ := s.cfg.Failures.List(mesh.RecordFilter{Subscription: st.Subscription, Status: mesh.RecordFailed}, 1, "")
+			records, _, _, _ := s.cfg.Failures.List(meshtype.RecordFilter{Subscription: st.Subscription, Status: meshtype.RecordFailed}, 1, "")
 			if len(records) == 0 {
 				return ""
 			}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -43,7 +42,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 		}
 		names := map[string]string{ids.Source: []string{"shop", "billing"}[i], "other": "logistics"}
 		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
-			notifyaccess.Private.NameOutboxes(n, func() map[string]string { return names })
+			n.NameOutboxes(func() map[string]string { return names })
 		})
 		notifiers = append(notifiers, n)
 		stopSecond = stop

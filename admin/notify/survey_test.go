@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -92,7 +94,7 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 
 	e := must(endpoints.NewRegistry(m).Create(ctx, endpoints.Endpoint{Name: "warehouse", Settings: hooks.Endpoint{URL: hook.URL, Secrets: []hooks.Secret{{Value: "a secret of the tests"}}}}, "test"))
 	tap := endpoints.SubscriptionOf(e.ID)
-	must(mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Put(ctx, "endpoint."+tap+".default", must(json.Marshal(hooks.State{FailingSince: c.now()})), 0, 0))
+	must(engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Put(ctx, "endpoint."+tap+".default", must(json.Marshal(hooks.State{FailingSince: c.now()})), 0, 0))
 	expect("Webhooks to endpoint warehouse are failing", console+"/webhooks/"+e.ID)
 	must(hooks.NewStates(m).Disable(ctx, tap, "default", "operator", "they are moving"))
 	expect("Resolved: webhooks to endpoint warehouse")
@@ -115,7 +117,7 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	expect("1 event exhausted in billing", "Order O-1: no stock")
 }
 
-func exhausted(id string) mesh.Record {
+func exhausted(id string) meshtype.Record {
 	r := failed(id)
 	r.RetryCount = r.MaxRetries
 	r.Exhausted = true

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh"
 )
 
 // syncTimeout bounds the wait for the view to catch up.
@@ -23,7 +23,7 @@ const idleSyncInterval = 30 * time.Second
 
 // A view keeps the bucket in memory: rules, unsent notices, and the keys of sent notices.
 type view struct {
-	bucket mesh.Documents
+	bucket engine.Documents
 
 	mu          sync.Mutex
 	mirror      *mirror.Mirror[bucketContents]
@@ -54,7 +54,7 @@ type document struct {
 	seenAt   time.Time
 }
 
-func newView(b mesh.Documents) *view {
+func newView(b engine.Documents) *view {
 	v := &view{bucket: b, synced: make(chan struct{}), syncRequest: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 	v.mirror = mirror.New(mirror.Config[bucketContents]{Lock: &v.mu, New: newBucketContents, Strict: true})
 	return v

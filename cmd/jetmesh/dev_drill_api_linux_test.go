@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -95,7 +96,7 @@ func (d *drilledAPI) serve() {
 	x.Handle(command.OnRaw("drill", mesh.AnyType, func(_ context.Context, c command.Delivery[[]byte]) error { return d.handle(c.AggregateID) }))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context) error{m.Run, x.Run} {
+	for _, run := range []func(context.Context) error{engine.Of(m).Run, x.Run} {
 		running.Go(func() {
 			if err := run(ctx); err != nil {
 				d.t.Errorf("the service ended: %v", err)

@@ -28,6 +28,7 @@ import (
 	"jetmesh/examples/checkout/shop"
 	"jetmesh/examples/checkout/stock"
 	"jetmesh/mesh"
+	"jetmesh/outbox/service"
 	"jetmesh/saga"
 )
 
@@ -61,7 +62,7 @@ func main() {
 		}
 		fmt.Printf("%s: placed, receipt %d\n", who.card, o.Receipt)
 	}
-	must(0, m.Run(ctx))
+	must(0, service.HandlersOf(m).Run(ctx))
 }
 
 // serve answers on a port of its own for as long as the process lives.

@@ -23,6 +23,7 @@ import (
 	"jetmesh/examples/platform/shortlink"
 	"jetmesh/examples/platform/web3"
 	"jetmesh/mesh"
+	"jetmesh/outbox/service"
 	"jetmesh/saga/command"
 )
 
@@ -122,7 +123,7 @@ func (p *Platform) Run(ctx context.Context, m *mesh.Mesh, s Settings) error {
 		x.Handle(domain.Commands()...)
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return m.Run(ctx) })
+	g.Go(func() error { return service.HandlersOf(m).Run(ctx) })
 	g.Go(func() error { return x.Run(ctx) })
 	return g.Wait()
 }

@@ -20,7 +20,6 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/pg/migrationfile"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
@@ -47,7 +46,7 @@ func withEachTool(t *testing.T, schema outbox.Schema, test func(p project)) {
 // write does what `jetmesh migrate sql --format` does, in a program that knows the versions up to newest, or all for 0.
 func (p project) write(above, newest int) {
 	p.Helper()
-	source, err := outboxaccess.Private.MigrationSource(p.schema)
+	source, err := p.schema.MigrationSource()
 	check(p, err)
 	if newest > 0 {
 		source.Migrations = source.Migrations[:newest]

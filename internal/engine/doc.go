@@ -1,2 +1,3 @@
-// Package engine names the layers of one mesh. The packages in its folder implement them, and none imports package mesh.
+// Package engine runs the subscriptions that package mesh declares. [Of] returns the layers of a mesh, which the packages in
+// this folder implement. Functions such as [InDatabase] let jetmesh's own packages add to a subscription.
 package engine

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
@@ -17,7 +18,7 @@ import (
 func TestEventsBeyondAFullQueueCountAsWaiting(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	if _, err := f.m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 2}, nil); err != nil {
+	if _, err := engine.Of(f.m).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 2}, nil); err != nil {
 		t.Fatal(err)
 	}
 	w, published := hookqueue.NewWriter(f.m), time.Now().Add(-time.Hour)

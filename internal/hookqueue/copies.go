@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
@@ -58,7 +58,7 @@ func (r *Runner) prefetch(ctx context.Context, name string, from uint64, records
 		return c
 	}
 	lacks := func(eventID string) bool {
-		_, revision, _, err := meshaccess.Engine(r.m).Ledger.Get(ctx, name+"."+eventID)
+		_, revision, _, err := engine.Of(r.m).Ledger.Get(ctx, name+"."+eventID)
 		return err == nil && revision == 0
 	}
 	c.unrecorded = records.findsNone(func() bool { return lacks("*") }) || lacks(c.event.ID)

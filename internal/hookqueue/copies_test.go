@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 )
 
 func TestBacklogSharesTheLookupsOfFailureRecords(t *testing.T) {
@@ -35,8 +35,8 @@ func TestOneFailureRecordInABacklogIsFound(t *testing.T) {
 	f := newFixture(t)
 	for n := range backlog {
 		if e := f.enqueue(strconv.Itoa(n), 0); n == skipped {
-			record := &mesh.Record{Subscription: testQueue, EventID: e.ID, Status: mesh.RecordSkipped}
-			if _, err := meshaccess.Engine(f.m).Ledger.Store(t.Context(), record, 0); err != nil {
+			record := &meshtype.Record{Subscription: testQueue, EventID: e.ID, Status: meshtype.RecordSkipped}
+			if _, err := engine.Of(f.m).Ledger.Store(t.Context(), record, 0); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -55,8 +55,8 @@ func TestOrderedQueueRepeatsAnEventThatHasSucceededAfterAFailure(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.enqueue("a", 0)
-	record := &mesh.Record{Subscription: testQueue, EventID: f.enqueue("a", 1).ID, Status: mesh.RecordDispatched, RetryCount: 1}
-	if _, err := meshaccess.Engine(f.m).Ledger.Store(t.Context(), record, 0); err != nil {
+	record := &meshtype.Record{Subscription: testQueue, EventID: f.enqueue("a", 1).ID, Status: meshtype.RecordDispatched, RetryCount: 1}
+	if _, err := engine.Of(f.m).Ledger.Store(t.Context(), record, 0); err != nil {
 		t.Fatal(err)
 	}
 	f.run(f.connect(f.url), nil)

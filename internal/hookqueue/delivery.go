@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -26,13 +26,13 @@ type Handler struct {
 
 // deliver processes one event once. The event's failure record and dead letter are stored before its copy is removed,
 // so a crash in between repeats a step and loses nothing.
-func (r *Runner) deliver(accepting, ctx context.Context, queue string, h *Handler, c *eventCopy) sibling.QueueResult {
+func (r *Runner) deliver(accepting, ctx context.Context, queue string, h *Handler, c *eventCopy) consume.QueueResult {
 	held := &heldCopy{r, queue, h, c, accepting.Done()}
-	q := &sibling.Queued{
+	q := &consume.Queued{
 		Queue: queue, MaxRetries: h.MaxRetries, Malformed: c.malformed, Seq: c.msg.Sequence, Unrecorded: c.unrecorded, Ordered: h.Ordered,
 		Stopping: accepting.Done(), Persist: r.persist, Log: r.log, MayStart: held.mayStart, Held: held,
 	}
-	result, err := meshaccess.Engine(r.m).Pool.HandleQueued(ctx, q, c.event, meshaccess.Private.Handler(h.Handle), h.Backoff)
+	result, err := engine.Of(r.m).Pool.HandleQueued(ctx, q, c.event, h.Handle, h.Backoff)
 	if err != nil {
 		r.logError(err)
 		result.Delay = max(result.Delay, maxErrorBackoff)

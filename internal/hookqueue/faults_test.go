@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -80,7 +81,7 @@ func TestRequestsThatTimeOutButTookEffectRepeatNothing(t *testing.T) {
 	}
 	f.awaitDepth(0)
 	f.wantInOrder("a", 3)
-	rec, _, err := f.m.Record(t.Context(), testQueue, events[1].ID)
+	rec, _, err := engine.Of(f.m).Ledger.Record(t.Context(), testQueue, events[1].ID)
 	if err != nil || rec.RetryCount != 1 || len(rec.Attempts) != 2 || len(lossy.left()) > 0 {
 		t.Errorf("got record %+v, error %v, and no lost response for %q; want one retry, two attempts, and every response lost once", rec, err, lossy.left())
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/lab/delay"
 	"jetmesh/internal/natsx/hookstream"
@@ -52,7 +53,7 @@ func newFixtureAt(t *testing.T, url string, replicas int) *fixture {
 	f := &fixture{t: t, url: url, got: map[string][]int{}}
 	f.m = f.connect(url)
 	f.Store = hookqueue.Of(f.m)
-	err := f.m.ApplyTopology(t.Context(), mesh.Topology{Replicas: replicas, MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
+	err := engine.Of(f.m).Topology.ApplyTopology(t.Context(), mesh.Topology{Replicas: replicas, MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
@@ -176,7 +177,7 @@ func (r *Runner) followPauses(ctx context.Context, current func()) {
 			}
 		},
 		OnMessage: func(msg *streamread.Message) {
-			var q mesh.Queue
+			var q meshtype.Queue
 			name := strings.TrimPrefix(msg.Subject, prefix)
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
@@ -34,7 +35,7 @@ func (s Store) queueOf(subject string) string {
 
 // Register records a queue, so that operators can replay events to it. An existing queue is left unchanged.
 func (s Store) Register(ctx context.Context, name string, consumers []string) error {
-	_, err := kv.Change(ctx, s.floors, floors.Queue.Key(name), func(q *mesh.Queue, found bool) bool {
+	_, err := kv.Change(ctx, s.floors, floors.Queue.Key(name), func(q *meshtype.Queue, found bool) bool {
 		q.Consumers = consumers
 		return !found
 	})
@@ -42,8 +43,8 @@ func (s Store) Register(ctx context.Context, name string, consumers []string) er
 }
 
 // List returns all queues by name.
-func (s Store) List(ctx context.Context) (map[string]mesh.Queue, error) {
-	return kv.Under[mesh.Queue](ctx, s.floors, floors.Queue.Key(""))
+func (s Store) List(ctx context.Context) (map[string]meshtype.Queue, error) {
+	return kv.Under[meshtype.Queue](ctx, s.floors, floors.Queue.Key(""))
 }
 
 // Remove deletes a queue, its waiting events, and its list of missed time ranges. It leaves the failure records; call

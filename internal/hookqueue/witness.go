@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
@@ -158,7 +159,7 @@ func (s Store) FirstStoredAt(ctx context.Context, name string) (time.Time, error
 	if msg == nil {
 		return time.Time{}, err
 	}
-	var q mesh.Queue
+	var q meshtype.Queue
 	if strings.HasSuffix(msg.Header.Get(jetstream.MsgIDHeader), wire.ConvertedSuffix) {
 		_, _, err = s.floors.Load(ctx, floors.Queue.Key(name), &q)
 	}

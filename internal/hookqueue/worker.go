@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/consume"
 )
 
 // A worker decides which event of one queue runs next. It exists only while the queue holds events. For a waiting event
@@ -66,7 +66,7 @@ type queueEntry struct {
 
 type queueResult struct {
 	queueEntry
-	sibling.QueueResult
+	consume.QueueResult
 	handler *Handler
 }
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox"
 )
 
@@ -40,8 +40,8 @@ func FindClashes(ctx context.Context, op outbox.Operator) (clashes []Clash, err 
 		return slices.ContainsFunc(s.mark.Readers, func(w marks.Work) bool { return w.Subscription == subscription })
 	}
 	copies := map[[2]string]int{} // by subscription and id
-	err = meshaccess.Engine(op.Mesh).Ledger.EachRecord(ctx, func(r *mesh.Record, _ uint64) {
-		open := r.Status == mesh.RecordFailed && r.ErrorCode == action.CodeClash
+	err = engine.Of(op.Mesh).Ledger.EachRecord(ctx, func(r *meshtype.Record, _ uint64) {
+		open := r.Status == meshtype.RecordFailed && r.ErrorCode == action.CodeClash
 		if !open || !slices.Contains(s.mark.Sources, r.Source) && !runsHere(r.Subscription) {
 			return
 		}
@@ -54,7 +54,7 @@ func FindClashes(ctx context.Context, op outbox.Operator) (clashes []Clash, err 
 		})
 	})
 	if err == nil && len(copies) > 0 {
-		err = op.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{}, func(d mesh.DeadLetter) error {
+		err = engine.Of(op.Mesh).DeadLetters.EachDeadLetter(ctx, meshtype.DeadFilter{}, func(d meshtype.DeadLetter) error {
 			if i, found := copies[[2]string{d.Subscription, d.ID}]; found {
 				clashes[i].DeadLetter = max(clashes[i].DeadLetter, d.Seq)
 			}

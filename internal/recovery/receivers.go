@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
@@ -26,7 +27,7 @@ type receiver struct {
 type receivers map[string][]receiver
 
 func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
-	subs, err := op.Mesh.Subscriptions(ctx)
+	subs, err := engine.Of(op.Mesh).Registry.Subscriptions(ctx)
 	if err != nil {
 		return nil, err
 	}

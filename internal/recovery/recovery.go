@@ -9,16 +9,15 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/private/outboxaccess"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -41,7 +40,7 @@ type survey struct {
 	rewinds       map[string]rewind // by source id
 	unreviewed    bool              // the database's own outbox has an alarm
 	warnings      []string
-	subscriptions map[string]*mesh.SubscriptionState
+	subscriptions map[string]*meshtype.SubscriptionState
 	outboxes      map[string]knownOutbox // by source id
 }
 
@@ -71,7 +70,7 @@ func (db database) QueryRow(ctx context.Context, statement string, args []any, d
 }
 
 func newSurvey(op outbox.Operator) *survey {
-	store := marks.In(meshaccess.Engine(op.Mesh).Registry.Checkpoints.Bucket, op.Mesh.Now)
+	store := marks.In(engine.Of(op.Mesh).Registry.Checkpoints.Bucket, op.Mesh.Now)
 	return &survey{op: op, store: store, keeper: marks.Keeper{Store: store, DB: databaseOf(op)}}
 }
 
@@ -179,11 +178,11 @@ func (s *survey) read(ctx context.Context, opts Options) (err error) {
 	if s.mark, err = s.keeper.Inspect(ctx); err != nil {
 		return err
 	}
-	subs, err := s.op.Mesh.Subscriptions(ctx)
+	subs, err := engine.Of(s.op.Mesh).Registry.Subscriptions(ctx)
 	if err != nil {
 		return err
 	}
-	s.subscriptions = map[string]*mesh.SubscriptionState{}
+	s.subscriptions = map[string]*meshtype.SubscriptionState{}
 	for i := range subs {
 		if subs[i].Exists() {
 			s.subscriptions[subs[i].Name] = &subs[i]
@@ -213,7 +212,7 @@ func (s *survey) readOutboxes(ctx context.Context) error {
 		return err
 	}
 	if len(unanswered) > 0 {
-		return &mesh.UnansweredError{Durables: unanswered}
+		return &meshtype.UnansweredError{Durables: unanswered}
 	}
 	databases := map[string]string{}
 	s.outboxes = map[string]knownOutbox{}
@@ -222,7 +221,7 @@ func (s *survey) readOutboxes(ctx context.Context) error {
 		if ok && (!registry.HasSuccessor(info) || slices.Contains(s.mark.Sources, source)) {
 			databases[source] = ""
 			s.outboxes[source] = knownOutbox{
-				recorded: outboxaccess.Private.RecordedOutbox(info.Config.Metadata),
+				recorded: outbox.RecordedOutbox(info.Config.Metadata),
 				active:   info.NumWaiting+info.NumAckPending > 0,
 			}
 		}
@@ -251,7 +250,7 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 		return nil, fmt.Errorf("read the inbox: %w", err)
 	}
 	now := s.op.Mesh.Now().UTC()
-	all, err := meshaccess.Engine(s.op.Mesh).Registry.Taps(ctx)
+	all, err := engine.Of(s.op.Mesh).Registry.Taps(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -336,7 +335,7 @@ func (s *survey) own(all *marks.Losses) []*marks.Loss {
 }
 
 // subscriptionOf returns nil if the reader's subscription was removed or renamed, or has lost the consumer.
-func (s *survey) subscriptionOf(r *marks.Reader) *mesh.SubscriptionState {
+func (s *survey) subscriptionOf(r *marks.Reader) *meshtype.SubscriptionState {
 	if sub := s.subscriptions[r.Subscription]; sub != nil && slices.Contains(sub.Consumers, r.Consumer) {
 		return sub
 	}
@@ -364,7 +363,7 @@ func (s *survey) copyRenamedNotes(ctx context.Context, all *marks.Losses) error 
 			continue
 		}
 		for _, former := range l.FormerNames {
-			if err := outboxaccess.Private.CopyNotes(ctx, s.op, former, l.Subscription, l.NoteConsumer()); err != nil {
+			if err := s.op.CopyNotes(ctx, former, l.Subscription, l.NoteConsumer()); err != nil {
 				return err
 			}
 		}

@@ -8,11 +8,11 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/outbox"
 )
 
@@ -50,7 +50,7 @@ const selectLastLease = `
 select (select coalesce(lease_until - $3::float8 * interval '1 s', (select created_at from {{schema}}.outbox order by seq desc limit 1), stream_created)
 	from {{schema}}.meta where stream_created is not null and (lease_epoch < $1 or lease_epoch = $1 and lease_until < $2::timestamptz - interval '5 s'))`
 
-func (s *survey) bucket() *kv.Bucket { return meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket }
+func (s *survey) bucket() *kv.Bucket { return engine.Of(s.op.Mesh).Registry.Checkpoints.Bucket }
 
 // source returns the current source id of the database's own outbox.
 func (s *survey) source() string {
@@ -78,7 +78,7 @@ func (s *survey) readRewinds(ctx context.Context) (err error) {
 	}
 	var since *time.Time
 	recorded := s.outboxes[s.source()].recorded
-	args := []any{recorded.Epoch, recorded.LeaseEnd, meshaccess.Engine(s.op.Mesh).Bus.Tuning.Lease.Seconds()}
+	args := []any{recorded.Epoch, recorded.LeaseEnd, engine.Of(s.op.Mesh).Bus.Tuning.Lease.Seconds()}
 	if err := s.keeper.DB.QueryRow(ctx, selectLastLease, args, &since); err != nil {
 		return fmt.Errorf("read the relay's lease: %w", err)
 	}

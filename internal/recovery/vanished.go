@@ -12,11 +12,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"

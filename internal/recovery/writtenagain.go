@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/internal/tenant"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/message/cloudevent"
 )
 
 // The headers of a recurring event. Package outbox documents them.

@@ -25,6 +25,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
@@ -166,7 +167,7 @@ func newTown(t *testing.T) *town {
 	commands.Handle(command.OnRaw("payment", mesh.AnyType, func(context.Context, command.Delivery[[]byte]) error { return nil }))
 	w.env.Run("commands", commands.Run)
 	w.shop = w.env.Shop()
-	w.services = newProgram(t, w.shop.Collector(), handlers.Collector(), commands.Collector(), hooks)
+	w.services = newProgram(t, w.shop.Collector(), engine.Of(handlers).Collector(), commands.Collector(), hooks)
 
 	a, err := admin.New(admin.Config{DB: w.env.Pool, Mesh: w.m, BackupKey: meshtest.BackupKey, Anonymous: true, Logger: w.env.Log,
 		Notify: notify.Config{HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, Attempts: 1}})
@@ -384,7 +385,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 			r, err := http.Post(w.api+"/api/v1/admin/outbox/events/0197a3c2-0000-7000-8000-000000000000/skip", "application/json", strings.NewReader("{}"))
 			w.must(err)
 			r.Body.Close()
-			return func() { w.must(w.m.ApplyTopology(ctx, meshtest.Topology)) }
+			return func() { w.must(engine.Of(w.m).Topology.ApplyTopology(ctx, meshtest.Topology)) }
 		}},
 	} {
 		began := time.Now()

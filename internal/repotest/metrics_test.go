@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/doctest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -56,7 +57,7 @@ func describeMetrics(t *testing.T) (all []metric) {
 		component string
 		prometheus.Collector
 	}{
-		{"Relay", relay.Collector()}, {"Handlers", m.Collector()}, {"Compensation commands", commands.Collector()},
+		{"Relay", relay.Collector()}, {"Handlers", engine.Of(m).Collector()}, {"Compensation commands", commands.Collector()},
 		{"Saga executor", app.Collector()}, {"Saga relay", undo.Collector()}, {"Webhooks", webhook.NewMetrics()}, {"Admin server", a.Collector()},
 	} {
 		descs := make(chan *prometheus.Desc, 1000)

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // A Mode says where an outbox keeps the payloads of handled copies. It is stored in table meta; keep its values.
@@ -53,7 +53,7 @@ with looked as materialized (select seq, shares_payload from {{schema}}.outbox w
 chosen as materialized (select seq from looked where shares_payload order by seq limit $3::int),
 returned as (
 	update {{schema}}.outbox o set shares_payload = null, (payload, content_type, headers) = (
-		select coalesce(payload, ''), case when payload is null then '` + event.ErasedContentType + `' else o.content_type end,
+		select coalesce(payload, ''), case when payload is null then '` + mesh.ErasedContentType + `' else o.content_type end,
 			case when payload is null then '{}' else o.headers end
 		from (select ` + OfRow + ` offset 0) found (payload))
 	where o.seq = any(array(select seq from chosen))

@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -19,8 +19,8 @@ import (
 // stream, such as for too few servers.
 func AwaitTopology(ctx context.Context, m *mesh.Mesh, t mesh.Topology) error {
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
-		err := m.ApplyTopology(ctx, t)
-		waits := bus.Unreachable(err) && !errors.As(err, new(*jetstream.APIError)) || meshaccess.Engine(m).Bus.AwaitsStreams(err)
+		err := engine.Of(m).Topology.ApplyTopology(ctx, t)
+		waits := bus.Unreachable(err) && !errors.As(err, new(*jetstream.APIError)) || engine.Of(m).Bus.AwaitsStreams(err)
 		if !waits || ctx.Err() != nil || m.Conn().IsClosed() {
 			return err
 		}

@@ -12,9 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -79,12 +80,12 @@ func replicasOfCopies(ctx context.Context, to *mesh.Mesh, streams []streamState)
 	for i, s := range streams {
 		originals[i] = s.StreamInfo
 	}
-	return meshaccess.Engine(to).Topology.ReplicasOfCopies(ctx, originals)
+	return engine.Of(to).Topology.ReplicasOfCopies(ctx, originals)
 }
 
 // stoppedStreams lists the mesh's streams. It fails if a process is still pulling from any of them.
 func stoppedStreams(ctx context.Context, m *mesh.Mesh) (streams []streamState, err error) {
-	infos, err := m.Streams(ctx)
+	infos, err := engine.Of(m).Topology.Streams(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +113,7 @@ func durablesOf(ctx context.Context, m *mesh.Mesh, stream string) ([]*jetstream.
 	}
 	all, unanswered, err := natsconn.Of(m.JetStream()).Durables(ctx, stream)
 	if len(unanswered) > 0 {
-		return nil, &mesh.UnansweredError{Durables: unanswered}
+		return nil, &meshtype.UnansweredError{Durables: unanswered}
 	}
 	return slices.DeleteFunc(all, func(d *jetstream.ConsumerInfo) bool { return d.Config.Durable == "" }), err
 }
@@ -123,7 +124,7 @@ func checkRedelivery(ctx context.Context, m *mesh.Mesh, streams []streamState) e
 	var each []string
 	for _, s := range streams {
 		for _, d := range s.durables {
-			n, err := meshaccess.Engine(m).Registry.RepeatedAfterSnapshot(ctx, d)
+			n, err := engine.Of(m).Registry.RepeatedAfterSnapshot(ctx, d)
 			if err != nil {
 				return err
 			}
@@ -142,7 +143,7 @@ func checkRedelivery(ctx context.Context, m *mesh.Mesh, streams []streamState) e
 
 // verifyCopy checks that the original streams have not changed, and that the target has all of them.
 func verifyCopy(ctx context.Context, m, to *mesh.Mesh, copied []streamState) error {
-	now, err := m.Streams(ctx)
+	now, err := engine.Of(m).Topology.Streams(ctx)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -52,7 +54,7 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	}
 	names := newSubscriptionHistories(s.Mesh)
 	for kind, events := range settled {
-		err := s.Mesh.EachDeadLetter(ctx, kind, func(d mesh.DeadLetter) error { return s.remove(ctx, &d, events[d.ID], names) })
+		err := engine.Of(s.Mesh).DeadLetters.EachDeadLetter(ctx, kind, func(d meshtype.DeadLetter) error { return s.remove(ctx, &d, events[d.ID], names) })
 		if err != nil && !errors.As(err, new(*mesh.FieldError)) { // a row with an illegal name was never published
 			return err
 		}
@@ -62,7 +64,7 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 }
 
 // remove deletes a dead letter if one of its event's closed records applies to it.
-func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []closedRecord, names subscriptionHistories) error {
+func (s *DeadSweeper) remove(ctx context.Context, d *meshtype.DeadLetter, list []closedRecord, names subscriptionHistories) error {
 	for _, by := range list {
 		if d.Generation > by.generation || !s.Owns(d.Source) { // a later generation is a new failure
 			continue
@@ -74,11 +76,11 @@ func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []clo
 			continue
 		}
 		// Look up the record under the letter's own subscription name, because a former name may be in use again.
-		rec, _, err := s.Mesh.Record(ctx, d.Subscription, d.ID)
+		rec, _, err := engine.Of(s.Mesh).Ledger.Record(ctx, d.Subscription, d.ID)
 		if err != nil || rec != nil && !rec.Closed() {
 			return err
 		}
-		if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); !errors.Is(err, mesh.ErrNoDeadLetter) {
+		if err := engine.Of(s.Mesh).DeadLetters.DiscardDeadLetter(ctx, d.Seq); !errors.Is(err, meshtype.ErrNoDeadLetter) {
 			return err
 		}
 		return nil
@@ -125,7 +127,7 @@ func (l subscriptionHistories) lookup(ctx context.Context, subscription string) 
 	if ok || !subscriptionNamePattern.MatchString(subscription) {
 		return found, nil
 	}
-	var f mesh.Checkpoint
+	var f meshtype.Checkpoint
 	if _, _, err := l.floors.Load(ctx, l.names.OwnerDurable(subscription), &f); err != nil {
 		return subscriptionHistory{}, err
 	}
@@ -138,7 +140,7 @@ func (l subscriptionHistories) lookup(ctx context.Context, subscription string) 
 }
 
 // newlySettled returns the newly settled events, by consumer and type.
-func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFilter]closedRecords, last uint64, err error) {
+func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[meshtype.DeadFilter]closedRecords, last uint64, err error) {
 	records := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FailuresBucket()).Source("*.*")
 	if records.Opened, err = records.JS.Stream(ctx, records.Stream); err != nil {
 		return nil, 0, err
@@ -151,15 +153,15 @@ func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFi
 	if s.lastRevision == info.State.LastSeq {
 		return nil, s.lastRevision, nil
 	}
-	settled = map[mesh.DeadFilter]closedRecords{}
+	settled = map[meshtype.DeadFilter]closedRecords{}
 	found := 0
 	err = records.Between(ctx, s.lastRevision+1, info.State.LastSeq+1, func(msg *streamread.Message) bool {
 		last = msg.Seq
-		var rec mesh.Record
+		var rec meshtype.Record
 		// Only an operator's decision settles a dead event, and it raises the generation above 0. Ordinary retries do
 		// not.
 		if json.Unmarshal(msg.Data, &rec) == nil && rec.Closed() && rec.Generation > 0 && rec.Subscription != "" && s.Owns(rec.Source) {
-			kind := mesh.DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
+			kind := meshtype.DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
 			if settled[kind] == nil {
 				settled[kind] = closedRecords{}
 			}

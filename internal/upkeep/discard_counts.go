@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh"
@@ -13,11 +14,11 @@ import (
 // deleted without [Discard]. The records of those events stay failed, but nothing is left
 // to replay. Dead letters can only be counted by subscription, consumer and type, so among groups that share all three,
 // the oldest groups are assumed to be the discarded ones.
-func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*view.FailureGroup) error {
-	kinds := map[mesh.DeadFilter][]*view.FailureGroup{}
+func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *view.View, groups []*view.FailureGroup) error {
+	kinds := map[meshtype.DeadFilter][]*view.FailureGroup{}
 	for _, g := range groups {
-		if g.Status == mesh.RecordFailed && g.Total > g.Retryable && v.IsQueue(g.Subscription) {
-			kind := mesh.DeadFilter{Subscription: g.Subscription, Consumer: g.Consumer, Type: g.EventType}
+		if g.Status == meshtype.RecordFailed && g.Total > g.Retryable && v.IsQueue(g.Subscription) {
+			kind := meshtype.DeadFilter{Subscription: g.Subscription, Consumer: g.Consumer, Type: g.EventType}
 			kinds[kind] = append(kinds[kind], g)
 		}
 	}

@@ -5,14 +5,15 @@ import (
 	"errors"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
 // ForgetLostRetries deletes the overdue records of empty webhook queues, whose messages were lost or erased. No row brings
 // such an event back, so it would be shown as retrying forever.
-func ForgetLostRetries(ctx context.Context, m *mesh.Mesh, failures *mesh.View) error {
+func ForgetLostRetries(ctx context.Context, m *mesh.Mesh, failures *view.View) error {
 	isEmpty := map[string]bool{}
 	for _, r := range failures.Overdue(m.Now().Add(-time.Minute)) {
 		empty, known := isEmpty[r.Subscription]
@@ -26,7 +27,7 @@ func ForgetLostRetries(ctx context.Context, m *mesh.Mesh, failures *mesh.View) e
 		if !empty {
 			continue
 		}
-		if err := meshaccess.Engine(m).Ledger.ForgetRecord(ctx, r.Subscription, r.EventID, r.Revision); err != nil {
+		if err := engine.Of(m).Ledger.ForgetRecord(ctx, r.Subscription, r.EventID, r.Revision); err != nil {
 			return err
 		}
 	}
@@ -34,7 +35,7 @@ func ForgetLostRetries(ctx context.Context, m *mesh.Mesh, failures *mesh.View) e
 }
 
 func isEmptyQueue(ctx context.Context, m *mesh.Mesh, name string) (bool, error) {
-	to, err := meshaccess.Engine(m).Registry.Destination(ctx, name)
+	to, err := engine.Of(m).Registry.Destination(ctx, name)
 	if errors.Is(err, mesh.ErrNoSubscription) {
 		return false, nil
 	}

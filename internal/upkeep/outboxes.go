@@ -11,12 +11,12 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -84,7 +84,7 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 	if err := reports.MarkRetired(ctx, report); err != nil {
 		return 0, err
 	}
-	if err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Review(ctx, source, m.Now()); err != nil {
+	if err := marks.In(engine.Of(m).Registry.Checkpoints.Bucket, m.Now).Review(ctx, source, m.Now()); err != nil {
 		return 0, err
 	}
 	if err := stream.Purge(ctx, jetstream.WithPurgeSubject(m.Names.OutcomeSubject(source))); err != nil {
@@ -98,7 +98,7 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 
 // OtherOutboxes returns the sorted names of the outboxes whose relays the mesh knows, except those that isOwn accepts.
 func OtherOutboxes(ctx context.Context, m *mesh.Mesh, isOwn func(source string) bool) (others []string, err error) {
-	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+	readers, err := engine.Of(m).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -26,11 +26,11 @@ func ForgetProcesses(ctx context.Context, m *mesh.Mesh) error {
 
 // TidyReaders is [readers.Tidy] for a mesh.
 func TidyReaders(ctx context.Context, m *mesh.Mesh) error {
-	subs, err := m.Subscriptions(ctx)
+	subs, err := engine.Of(m).Registry.Subscriptions(ctx)
 	if err != nil {
 		return err
 	}
-	standing, err := meshaccess.Engine(m).Registry.Standing(ctx)
+	standing, err := engine.Of(m).Registry.Standing(ctx)
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 )
@@ -97,7 +97,7 @@ func (s Service) file() (shape.File, error) {
 		if w == nil {
 			return f, errors.New("Service.Writes contains nil")
 		}
-		writer, ok := meshaccess.Private.TopicShape(w)
+		writer, ok := engine.TopicShape(w)
 		if declared, isWritten := w.(written); isWritten {
 			writer = declared.writer
 		} else if !ok {
@@ -107,12 +107,12 @@ func (s Service) file() (shape.File, error) {
 	}
 	resets := map[string]bool{}
 	for _, sub := range s.Handles {
-		if consumer := meshaccess.Private.ReadModelOf(sub); consumer != "" {
+		if consumer := engine.ReadModelOf(sub); consumer != "" {
 			resets[consumer] = true
 		}
 	}
 	for _, sub := range s.Handles {
-		readers, writers := meshaccess.Private.Shapes(sub)
+		readers, writers := engine.Shapes(sub)
 		f.Writers = append(f.Writers, writers...)
 		for _, r := range readers {
 			if r.Type == shape.FlowData {

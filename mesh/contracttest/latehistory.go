@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"slices"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/private/meshaccess"
 )
 
 // lateHistories returns a line for each type with a start in the past that an ordered subscriber gains.
 func (s Service) lateHistories(committed, now shape.File) (lines []string) {
 	unordered := map[string]bool{} // by subscription: one handler's setting applies to all
 	for _, sub := range s.Handles {
-		readers, _ := meshaccess.Private.Shapes(sub)
+		readers, _ := engine.Shapes(sub)
 		for _, r := range readers {
 			unordered[r.Subscription] = unordered[r.Subscription] || sub.Unordered
 		}

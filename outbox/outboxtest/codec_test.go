@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -128,7 +129,7 @@ func TestMistakesWithACodecAreNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.Handle(s)
-		return m.Run(t.Context())
+		return engine.Of(m).Run(t.Context())
 	}
 	encode := func(c *mesh.Codec, data *note) error {
 		return mesh.Topic[*note]{Type: "noted", Codec: c}.New("1", data).PayloadErr

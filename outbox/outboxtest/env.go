@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -89,7 +89,7 @@ func New(tb testing.TB, cfg Config) *Env {
 	e.Mesh = e.newMesh(nc)
 	ctx, cancel := context.WithTimeout(tb.Context(), e.Timeout)
 	defer cancel()
-	e.check("create the streams", e.Mesh.ApplyTopology(ctx, topology))
+	e.check("create the streams", engine.Of(e.Mesh).Topology.ApplyTopology(ctx, topology))
 	tb.Cleanup(e.checkRunning)
 	return e
 }
@@ -133,8 +133,8 @@ func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 	}
 	m, err := mesh.New(nc, cfg)
 	e.check("make a mesh", err)
-	meshaccess.Engine(m).Bus.Tuning.NoRestoreMarks = true // a test may count or fail its pool's transactions
-	meshaccess.Engine(m).Bus.Tuning.NoLongWaits = !e.cfg.RealDelays
+	engine.Of(m).Bus.Tuning.NoRestoreMarks = true // a test may count or fail its pool's transactions
+	engine.Of(m).Bus.Tuning.NoLongWaits = !e.cfg.RealDelays
 	return m
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.opentelemetry.io/otel/baggage"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -143,8 +144,10 @@ func TestHandlerGetsNoHeaderOfTheContextThatRunsTheMesh(t *testing.T) {
 	env := outboxtest.New(t, outboxtest.Config{})
 	var seen lines
 	env.Mesh.Handle(mesh.Handle(numbers("reader"), record(&seen)))
-	env.Go(func(ctx context.Context) error { return env.Mesh.Run(mesh.WithHeader(ctx, "tenant", "acme")) })
-	must(t, env.Mesh.WaitStarted(t.Context()))
+	env.Go(func(ctx context.Context) error {
+		return engine.Of(env.Mesh).Run(mesh.WithHeader(ctx, "tenant", "acme"))
+	})
+	must(t, engine.Of(env.Mesh).WaitStarted(t.Context()))
 	env.Write(numbers("reader").New("1", 0))
 	env.Settle()
 	wantLines(t, seen.take(), "1")
@@ -193,8 +196,8 @@ func TestWrongSettingsOfAClientAreRefused(t *testing.T) {
 		m.Handle(s)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		go func() { _ = m.WaitStarted(ctx); stop() }()
-		return m.Run(ctx)
+		go func() { _ = engine.Of(m).WaitStarted(ctx); stop() }()
+		return engine.Of(m).Run(ctx)
 	}
 	write := func(ctx context.Context, box outbox.Client[pgx.Tx]) error {
 		return outbox.New(env.Pool).InTx(ctx, func(_ context.Context, tx pgx.Tx) error {

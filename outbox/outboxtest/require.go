@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -67,13 +69,13 @@ func (e *Env) RequireExhausted(id, text string) outbox.Row {
 }
 
 // RequireDeadLetters fails the test unless a subscription has exactly n dead letters, and returns them.
-func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.DeadLetter) {
+func (e *Env) RequireDeadLetters(n int, subscription string) (letters []meshtype.DeadLetter) {
 	e.tb.Helper()
-	if !slices.ContainsFunc(e.durables(), func(d mesh.Durable) bool { return d.Subscription == subscription }) {
+	if !slices.ContainsFunc(e.durables(), func(d meshtype.Durable) bool { return d.Subscription == subscription }) {
 		e.tb.Fatalf("outboxtest: no subscriber is named %q: call Handle and Settle first", subscription)
 	}
 	var shown string
-	e.check("read dead letters", e.Mesh.EachDeadLetter(e.tb.Context(), mesh.DeadFilter{Subscription: subscription}, func(d mesh.DeadLetter) error {
+	e.check("read dead letters", engine.Of(e.Mesh).DeadLetters.EachDeadLetter(e.tb.Context(), meshtype.DeadFilter{Subscription: subscription}, func(d meshtype.DeadLetter) error {
 		letters = append(letters, d)
 		if len(letters) <= 20 {
 			shown += fmt.Sprintf("\n  %s (%s %s): %s: %s", d.Type, d.AggregateType, d.AggregateID, d.ErrorCode, d.ErrorMessage)

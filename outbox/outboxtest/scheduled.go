@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -30,9 +30,9 @@ func (e *Env) Advance(d time.Duration) {
 	if d < 0 {
 		e.tb.Fatalf("outboxtest: Advance(%s): the duration must not be negative", d)
 	}
-	handles := e.relaying || slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !meshaccess.Private.IsTask(s) })
+	handles := e.relaying || slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !engine.IsTask(s) })
 	if !handles {
-		e.start(meshaccess.Private.IsTask) // declares the recurring events
+		e.start(engine.IsTask) // declares the recurring events
 		e.logLateDeadlines()
 		e.pass(d, nil)
 		return

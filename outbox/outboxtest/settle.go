@@ -6,8 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -48,14 +49,14 @@ func (e *Env) start(chosen func(mesh.Subscription) bool) {
 	m := e.newMesh(e.Mesh.Conn())
 	m.Handle(subs...)
 	e.Go(func(ctx context.Context) error {
-		if err := m.Run(ctx); m.WaitStarted(ctx) == nil { // a failed start is reported below
+		if err := engine.Of(m).Run(ctx); engine.Of(m).WaitStarted(ctx) == nil { // a failed start is reported below
 			return err
 		}
 		return nil
 	})
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	e.check("start the subscribers", m.WaitStarted(ctx))
+	e.check("start the subscribers", engine.Of(m).WaitStarted(ctx))
 }
 
 // countEvents reads all tables in one snapshot, so it cannot miss an event that the relay is moving.
@@ -74,7 +75,7 @@ func (e *Env) unsettled() string {
 	if why := e.unsynced(); why != "" {
 		return why
 	}
-	all, err := meshaccess.Engine(e.Mesh).Registry.Taps(e.tb.Context())
+	all, err := engine.Of(e.Mesh).Registry.Taps(e.tb.Context())
 	e.check("read the taps", err)
 	if why := e.unknownTap(all); why != "" {
 		return why
@@ -123,8 +124,8 @@ func (e *Env) unknownTap(all taps.All) string {
 	return ""
 }
 
-func (e *Env) durables() []mesh.Durable {
-	list, err := e.Mesh.Durables(e.tb.Context())
+func (e *Env) durables() []meshtype.Durable {
+	list, err := engine.Of(e.Mesh).Registry.Durables(e.tb.Context())
 	e.check("list subscribers", err)
 	return list
 }

@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -73,7 +74,7 @@ func TestSlogGetsTheContextOfAFailedHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Handle(mesh.Handle(mesh.RawRoute("mail", "sent"), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
-	env.Go(m.Run)
+	env.Go(engine.Of(m).Run)
 	relay, err := outbox.NewRelay(env.Pool, env.Mesh, outbox.RelayConfig{Slog: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {
 		t.Fatal(err)

@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -150,7 +150,7 @@ func (cfg *Config) checkParts(db *pgxpool.Pool) error {
 	} else {
 		err = cfg.Schema.Check()
 	}
-	return errors.Join(err, meshaccess.Private.Check(cfg.Subscriptions))
+	return errors.Join(err, engine.Check(cfg.Subscriptions))
 }
 
 // handles reports whether the service needs a connection as the handlers' user.

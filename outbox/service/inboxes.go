@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -22,8 +22,8 @@ func checkInboxes(ctx context.Context, subs []mesh.Subscription) error {
 	ctx, cancel := context.WithTimeout(ctx, inboxCheckTimeout)
 	defer cancel()
 	for _, sub := range subs {
-		db := meshaccess.Private.Database(sub)
-		if db == nil || db.Shared() {
+		db := engine.Database(sub)
+		if db == nil || engine.IsTask(sub) || db.Shared() {
 			continue
 		}
 		err := db.Check(ctx)

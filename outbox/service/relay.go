@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -25,7 +26,7 @@ func (s *Service) runRelay(ctx context.Context, nc *nats.Conn) error {
 		return err
 	}
 	if s.cfg.RelayNATSURL == s.cfg.NATSURL && nc.IsConnected() {
-		if err := m.CheckRights(ctx); err != nil {
+		if err := engine.Of(m).Topology.CheckRights(ctx); err != nil {
 			return fmt.Errorf("service: the user of NATSURL cannot run the relay, set RelayNATSURL: %w", err)
 		}
 	}

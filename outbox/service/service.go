@@ -17,11 +17,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/diagnose/health"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/ownpool"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -54,7 +54,7 @@ func New(cfg Config) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{cfg: cfg, monitor: health.NewMonitor(cfg.DB, cfg.Schema, cfg.Logger), startup: startup.New()}
-	s.cfg.Subscriptions, s.atEnd = meshaccess.Private.Reusable(cfg.Subscriptions)
+	s.cfg.Subscriptions, s.atEnd = engine.Reusable(cfg.Subscriptions)
 	s.monitor.AddMeshes(func() []*mesh.Mesh {
 		if m := s.handlers.Load(); m != nil {
 			return []*mesh.Mesh{m}
@@ -173,7 +173,7 @@ func (s *Service) run(ctx context.Context) error {
 	if s.cfg.handles() {
 		handlers.Go(func() {
 			defer stop()
-			handlersErr = mesh.KeepConnected(ctx, connector("NATSURL", s.cfg.NATSURL, s.cfg.NATSOptions), s.runHandlers)
+			handlersErr = engine.KeepConnected(ctx, connector("NATSURL", s.cfg.NATSURL, s.cfg.NATSOptions), s.runHandlers)
 		})
 	} else {
 		s.startup.Started()
@@ -181,7 +181,7 @@ func (s *Service) run(ctx context.Context) error {
 	if s.cfg.Relay {
 		relay.Go(func() {
 			defer stop()
-			relayErr = mesh.KeepConnected(relaying, connector("RelayNATSURL", s.cfg.RelayNATSURL, s.cfg.RelayNATSOptions), s.runRelay)
+			relayErr = engine.KeepConnected(relaying, connector("RelayNATSURL", s.cfg.RelayNATSURL, s.cfg.RelayNATSOptions), s.runRelay)
 		})
 	}
 	<-ctx.Done()
@@ -216,7 +216,7 @@ func (s *Service) runHandlers(ctx context.Context, nc *nats.Conn) error {
 	if err != nil {
 		return err
 	}
-	meshaccess.Engine(m).Bus.Database = health.ErrorsIn(s.ownDB.Load(), s.cfg.Schema)
+	engine.Of(m).Bus.Database = health.ErrorsIn(s.ownDB.Load(), s.cfg.Schema)
 	m.Handle(s.cfg.Subscriptions...)
 	s.handlers.Store(m)
 	defer s.handlers.Store(nil)
@@ -227,7 +227,7 @@ func (s *Service) runHandlers(ctx context.Context, nc *nats.Conn) error {
 		}
 		defer done()
 	}
-	defer s.startup.Follow(m.WaitStarted)()
+	defer s.startup.Follow(engine.Of(m).WaitStarted)()
 	parts, ctx := errgroup.WithContext(ctx)
 	if s.cfg.Commands {
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))
@@ -236,6 +236,6 @@ func (s *Service) runHandlers(ctx context.Context, nc *nats.Conn) error {
 	for _, work := range s.cfg.Workers {
 		parts.Go(func() error { return work(ctx, m) })
 	}
-	parts.Go(func() error { return m.Run(ctx) })
+	parts.Go(func() error { return engine.Of(m).Run(ctx) })
 	return parts.Wait()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -151,7 +152,7 @@ func TestHandlersGoOnAfterTheirConnectionIsClosed(t *testing.T) {
 	cfg.Subscriptions = orders(succeed)
 	cfg.Workers = append(cfg.Workers, func(ctx context.Context, m *mesh.Mesh) error { meshes <- m; <-ctx.Done(); return nil })
 	var ends atomic.Int32
-	cfg.Subscriptions[0] = cfg.Subscriptions[0].AtEnd(func() { ends.Add(1) })
+	cfg.Subscriptions[0] = engine.AtEnd(cfg.Subscriptions[0], func() { ends.Add(1) })
 	s := newService(t, cfg)
 	stop := env.Run("service", s.Run)
 	awaitAnswer(t, s, "/readyz", 200, "ready")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
@@ -36,7 +37,7 @@ func TestWaitStartedReturnsOnceTheSubscriptionsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := env.NewMesh()
-	durables, err := m.Durables(t.Context())
+	durables, err := engine.Of(m).Registry.Durables(t.Context())
 	registered, err2 := subscribers.Open(m.JetStream(), m.Names).All(t.Context())
 	if err != nil || err2 != nil || len(durables) != 2 || len(registered) != 1 {
 		t.Errorf("there are %d durables and %d subscribers (%v, %v), want 2 and 1", len(durables), len(registered), err, err2)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -31,7 +32,7 @@ func TestServiceThatStartsWithoutStreamsWaitsForThem(t *testing.T) {
 	if s.Ready() == nil {
 		t.Error("the service is ready without its streams")
 	}
-	if err := m.ApplyTopology(t.Context(), mesh.Topology{}); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), mesh.Topology{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -103,9 +104,9 @@ func (o Operator) List(ctx context.Context) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
-	var durables []mesh.Durable
+	var durables []meshtype.Durable
 	if len(all) > 0 {
-		if durables, err = o.Mesh.Durables(ctx); err != nil {
+		if durables, err = engine.Of(o.Mesh).Registry.Durables(ctx); err != nil {
 			return Listing{}, err
 		}
 	}
@@ -113,7 +114,7 @@ func (o Operator) List(ctx context.Context) (Listing, error) {
 	return Listing{topicsOf(all, reports, ownersOf(durables)), outboxes}, err
 }
 
-func topicsOf(all []subscribers.Subscriber, reports []subscribers.Report, owners map[string]mesh.Durable) []Topic {
+func topicsOf(all []subscribers.Subscriber, reports []subscribers.Report, owners map[string]meshtype.Durable) []Topic {
 	byType := map[string]*Topic{}
 	topic := func(eventType string) *Topic {
 		if byType[eventType] == nil {
@@ -163,7 +164,7 @@ func (t *Topic) addLog(r subscribers.Report, log subscribers.TypeReport) {
 	}
 }
 
-func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscribers.Report, owner mesh.Durable) Subscriber {
+func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscribers.Report, owner meshtype.Durable) Subscriber {
 	to := Subscriber{
 		Consumer: s.Consumer, Start: s.Topics[eventType].Start, Run: s.Run,
 		Subscription: owner.Subscription, Waiting: int64(owner.Backlog()), Paused: owner.Paused, AwaitsEmptying: s.AwaitsEmptying(),
@@ -227,8 +228,8 @@ func (o Operator) absentRelays(ctx context.Context, reports []subscribers.Report
 		if err := retry.Sleep(ctx, time.Duration(look)*pause); err != nil {
 			return nil, err
 		}
-		readers, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
-		if errors.As(err, new(*mesh.UnansweredError)) {
+		readers, err := engine.Of(o.Mesh).Registry.OutcomeReaders(ctx)
+		if errors.As(err, new(*meshtype.UnansweredError)) {
 			return nil, nil // NATS is electing leaders, which says nothing about relays
 		}
 		if err != nil {

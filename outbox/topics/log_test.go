@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -73,7 +74,7 @@ func TestStartLeavesOutWhatWaitedForARelayIfPostgresTracksCommits(t *testing.T) 
 	_, err = outbox.New(nil).Publish(t.Context(), open, placed.New("0", 4))
 	e.check(err)
 	m, _ := e.Handle(e.loyalty(mesh.FromTime(time.Now())))
-	e.check(m.WaitStarted(t.Context()))
+	e.check(engine.Of(m).WaitStarted(t.Context()))
 	e.check(open.Commit(t.Context()))
 	e.publish(5, 5)
 	e.relay()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -127,13 +128,13 @@ func (e *env) awaitPublished(n int64) topics.Listing {
 
 func (e *env) resume() {
 	e.t.Helper()
-	_, err := e.op.Mesh.ResumeSubscription(e.t.Context(), "loyalty")
+	_, err := engine.Of(e.op.Mesh).Registry.ResumeSubscription(e.t.Context(), "loyalty")
 	e.check(err)
 }
 
 func (e *env) paused() bool {
 	e.t.Helper()
-	s, err := e.op.Mesh.Subscription(e.t.Context(), "loyalty")
+	s, err := engine.Of(e.op.Mesh).Registry.Subscription(e.t.Context(), "loyalty")
 	e.check(err)
 	return s.Durable.Paused
 }

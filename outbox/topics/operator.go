@@ -11,7 +11,6 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -55,8 +54,8 @@ func ParseFrom(text string) (mesh.From, error) {
 
 // start returns the time from which a subscriber gets events, by the server's clock. Zero means the oldest event.
 func (o Operator) start(ctx context.Context, consumer, eventType string, from mesh.From) (time.Time, error) {
-	at, err := meshaccess.Private.TimeOf(from, consumer, eventType)
-	if err != nil {
+	at := from.Time()
+	if err := from.Validate(consumer, eventType); err != nil {
 		return at, err
 	}
 	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/testkit/meshtest"
@@ -86,7 +87,7 @@ func TestSubscribingAgainAfterALostStoreKeepsThePlace(t *testing.T) {
 func TestWrongInputIsRefused(t *testing.T) {
 	t.Parallel()
 	e, ctx := newEnv(t), t.Context()
-	e.check(e.op.Mesh.Place(ctx, mesh.Tap("stats", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))))
+	e.check(engine.Of(e.op.Mesh).Place(ctx, mesh.Tap("stats", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))))
 	for _, c := range []struct {
 		field, consumer, eventType string
 		from                       mesh.From
@@ -148,7 +149,7 @@ func TestListSumsOutboxesAndMarksStaleOnes(t *testing.T) {
 		len(b.Subscribers) != 0 || !list.Outboxes[0].Stale {
 		t.Errorf("got %+v, want 7 events, 6 kept, lag 4, exhausted, b without subscribers, and the first outbox stale", list)
 	}
-	if subs, err := e.op.Mesh.Subscriptions(ctx); err != nil || len(subs) != 0 {
+	if subs, err := engine.Of(e.op.Mesh).Registry.Subscriptions(ctx); err != nil || len(subs) != 0 {
 		t.Errorf("got subscriptions %+v and error %v, want none: documents of topics are no checkpoints", subs, err)
 	}
 	_, err = upkeep.ForgetOutbox(ctx, e.op.Mesh, gone, nil)

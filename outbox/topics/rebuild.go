@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -90,7 +91,7 @@ func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, 
 	}
 	opts.Wait = cmp.Or(opts.Wait, defaultRebuildWait)
 	deadline := time.Now().Add(opts.Wait)
-	var owner mesh.Durable
+	var owner meshtype.Durable
 	err := outlastOutage(ctx, deadline, func() (err error) {
 		owner, err = o.prepare(ctx, &result, from)
 		return err
@@ -126,7 +127,7 @@ func notBegun(err error) error {
 }
 
 // prepare fills in the result's Types, Start and Subscription, and returns the durable of the consumer's owner.
-func (o Operator) prepare(ctx context.Context, result *Rebuilt, from mesh.From) (owner mesh.Durable, err error) {
+func (o Operator) prepare(ctx context.Context, result *Rebuilt, from mesh.From) (owner meshtype.Durable, err error) {
 	if result.Types, err = o.TypesOf(ctx, result.Consumer); err != nil {
 		return owner, err
 	}
@@ -152,8 +153,8 @@ func formatFromFlag(from mesh.From, start time.Time) string {
 	return start.Format(time.RFC3339Nano)
 }
 
-func (o Operator) owner(ctx context.Context, consumer string) (mesh.Durable, error) {
-	owner, found, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer)
+func (o Operator) owner(ctx context.Context, consumer string) (meshtype.Durable, error) {
+	owner, found, err := engine.Of(o.Mesh).Registry.Owner(ctx, consumer)
 	if err == nil && !found {
 		err = &mesh.ChangeError{Reason: "subscriber " + consumer + " has no handler: start one of its processes first"}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -49,7 +50,7 @@ func TestRebuildDeliversEverythingAgainInOrder(t *testing.T) {
 	e.expectSeen([2]int{1, 30}, [2]int{101, 120})
 
 	// A pause by an operator is not the rebuild's pause.
-	_, err := e.op.Mesh.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour))
+	_, err := engine.Of(e.op.Mesh).Registry.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour), "")
 	e.check(err)
 	e.publish(31, 40) // their copies of run 1 wait in the stream, and must never run
 	meshtest.Await(t, "the waiting copies", func() bool {

@@ -7,12 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -26,7 +27,7 @@ type rebuildRecord struct {
 	PausedUntil time.Time `json:"pausedUntil"`
 }
 
-func (o Operator) pauseAndRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, from mesh.From, opts RebuildOptions, deadline time.Time) error {
+func (o Operator) pauseAndRebuild(ctx context.Context, result *Rebuilt, owner meshtype.Durable, from mesh.From, opts RebuildOptions, deadline time.Time) error {
 	uncopied, err := o.uncopiedWarning(ctx, result)
 	if err != nil {
 		return err
@@ -48,11 +49,11 @@ func (o Operator) pauseAndRebuild(ctx context.Context, result *Rebuilt, owner me
 }
 
 // finishRebuild fills in the warnings, and waits until the read model may be emptied.
-func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, deadline time.Time) (err error) {
+func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner meshtype.Durable, deadline time.Time) (err error) {
 	if result.Warnings, err = o.repeatWarnings(ctx, result, owner); err != nil {
 		return err
 	}
-	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
+	processes, err := engine.Of(o.Mesh).Registry.Processes(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,9 +76,9 @@ func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner mesh
 }
 
 // beginRebuild stops the handlers and increments the subscriber's run number, unless an earlier call has done that.
-func (o Operator) beginRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, from mesh.From, opts RebuildOptions) (note rebuildRecord, err error) {
+func (o Operator) beginRebuild(ctx context.Context, result *Rebuilt, owner meshtype.Durable, from mesh.From, opts RebuildOptions) (note rebuildRecord, err error) {
 	consumer := result.Consumer
-	reg := meshaccess.Engine(o.Mesh).Registry
+	reg := engine.Of(o.Mesh).Registry
 	wanted := rebuildRecord{From: formatFromFlag(from, result.Start), Start: result.Start}
 	command := "jetmesh topics rebuild " + consumer + " --from " + wanted.From
 	if _, _, err := reg.Checkpoints.Load(ctx, floors.Rebuild.Key(consumer), &note); err != nil {

@@ -10,17 +10,18 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
 // reset asks the subscriber's processes to empty the read model, and waits for one to do so.
-func (o Operator) reset(ctx context.Context, result *Rebuilt, owner mesh.Durable, from string, force bool, deadline time.Time) error {
+func (o Operator) reset(ctx context.Context, result *Rebuilt, owner meshtype.Durable, from string, force bool, deadline time.Time) error {
 	var request subscribers.Reset
 	var former string
 	err := outlastOutage(ctx, deadline, func() error {
@@ -85,7 +86,7 @@ func (o Operator) continuesReset(ctx context.Context, result *Rebuilt, s subscri
 	case request.Run < s.Run:
 		return false, nil
 	}
-	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
+	processes, err := engine.Of(o.Mesh).Registry.Processes(ctx)
 	isNew := func(p roster.Process) bool {
 		return p.Subscription(result.Subscription) != nil && p.StartedAt.After(request.AskedAt())
 	}
@@ -94,8 +95,8 @@ func (o Operator) continuesReset(ctx context.Context, result *Rebuilt, s subscri
 
 // assessReset fills in what a reset would lose or repeat, and returns an error if the reset must not go ahead. A reset
 // is refused if one of the consumer's processes would not respect it, or if there are warnings and force is false.
-func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, owner mesh.Durable, force bool, deadline time.Time) error {
-	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
+func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, owner meshtype.Durable, force bool, deadline time.Time) error {
+	processes, err := engine.Of(o.Mesh).Registry.Processes(ctx)
 	if err != nil {
 		return err
 	}

@@ -11,11 +11,12 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
@@ -24,7 +25,7 @@ import (
 // repeatWarnings returns the warnings that apply with or without Reset: taps and webhook endpoints get the events
 // again, the handlers write their events again, operators' edits and skips are lost, and events from several outboxes
 // may arrive in another order.
-func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mesh.Durable) (warnings []string, err error) {
+func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner meshtype.Durable) (warnings []string, err error) {
 	listeners, err := o.listeners(ctx, result.Consumer)
 	if err != nil {
 		return nil, err
@@ -81,7 +82,7 @@ func (o Operator) uncopiedWarning(ctx context.Context, result *Rebuilt) ([]strin
 
 // listeners returns the taps and webhook queues that get a consumer's events.
 func (o Operator) listeners(ctx context.Context, consumer string) (names []string, err error) {
-	all, err := meshaccess.Engine(o.Mesh).Registry.Taps(ctx)
+	all, err := engine.Of(o.Mesh).Registry.Taps(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func (o Operator) listeners(ctx context.Context, consumer string) (names []strin
 		if own == taps.RouterConsumer(consumer) {
 			continue
 		}
-		name, err := meshaccess.Engine(o.Mesh).Registry.ClaimedBy(ctx, own)
+		name, err := engine.Of(o.Mesh).Registry.ClaimedBy(ctx, own)
 		if err != nil {
 			return nil, err
 		}
@@ -172,7 +173,7 @@ func (o Operator) survey(ctx context.Context, result *Rebuilt, deadline time.Tim
 		return nil, err
 	}
 	// The reports alone do not list every outbox, because a relay may not have reported yet.
-	relays, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
+	relays, err := engine.Of(o.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -34,9 +34,9 @@ func (e *env) onReset(before ...func() error) mesh.Subscription {
 func (e *env) serve(subs ...mesh.Subscription) (stop func()) {
 	e.t.Helper()
 	m, stop := e.Handle(subs...)
-	e.check(m.WaitStarted(e.t.Context()))
+	e.check(engine.Of(m).WaitStarted(e.t.Context()))
 	meshtest.Await(e.t, "the process to be listed", func() bool {
-		listed, _ := meshaccess.Engine(m).Registry.Processes(e.t.Context())
+		listed, _ := engine.Of(m).Registry.Processes(e.t.Context())
 		return slices.ContainsFunc(listed, func(p roster.Process) bool { return p.Instance == m.Instance() })
 	})
 	return stop
@@ -87,7 +87,7 @@ func TestOnResetNeedsHandlersWithADatabase(t *testing.T) {
 		"OnReset twice":            {outbox.OnReset(box, "loyalty", none), outbox.OnReset(box, "loyalty", none), plain},
 		"empty of OnReset is nil":  {outbox.OnReset(box, "loyalty", nil), plain},
 	} {
-		if err := meshaccess.Private.Check(subs); err == nil || !strings.Contains(err.Error(), want) {
+		if err := engine.Check(subs); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

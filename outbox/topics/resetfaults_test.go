@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -163,7 +164,7 @@ func TestWaitDoesNotCountASupersededCopyAsHandled(t *testing.T) {
 			e, ctx := newEnv(t), t.Context()
 			e.relay()
 			e.serve(e.loyalty(mesh.FromOldest), e.onReset())
-			_, err := e.op.Mesh.PauseSubscription(ctx, "loyalty", time.Now().Add(time.Hour))
+			_, err := engine.Of(e.op.Mesh).Registry.PauseSubscription(ctx, "loyalty", time.Now().Add(time.Hour), "")
 			e.check(err)
 			e.publish(1, 1)
 			e.AwaitCount(outbox.StatusDispatching, 1)
@@ -206,7 +207,7 @@ func TestOutboxThatMissedARebuildAfterALostStoreRepeatsNothing(t *testing.T) {
 	away := e.another()
 	stopRelay, stopAway := e.relay(), away.relay()
 	stopHandler := e.serve(e.loyalty(mesh.FromOldest))
-	_, err := e.op.Mesh.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour))
+	_, err := engine.Of(e.op.Mesh).Registry.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour), "")
 	e.check(err)
 	e.publish(1, 1)
 	away.publish(100, 399)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -35,7 +35,7 @@ func (e *env) expectUnsafe(text string) {
 func TestResetDuringADeployNeedsForce(t *testing.T) {
 	t.Parallel()
 	e, _ := filled(t, plainReset)
-	registry := meshaccess.Engine(e.op.Mesh).Registry
+	registry := engine.Of(e.op.Mesh).Registry
 	processes, err := registry.Processes(t.Context())
 	e.check(err)
 	old := processes[0]
@@ -178,7 +178,7 @@ func TestResetIsRefusedWhileASubscribedTypeHasNoHandler(t *testing.T) {
 func TestResetOfADividedSubscriptionIsRefused(t *testing.T) {
 	t.Parallel()
 	e, _ := filled(t, plainReset)
-	registry := meshaccess.Engine(e.op.Mesh).Registry
+	registry := engine.Of(e.op.Mesh).Registry
 	var other roster.Process
 	meshtest.Await(t, "the process to tell its database", func() bool {
 		processes, err := registry.Processes(t.Context())
@@ -269,7 +269,7 @@ func TestResetThatWaitsIsCheckedAgain(t *testing.T) {
 	e.check(err)
 	e.expectSeen([2]int{1, 4})
 
-	registry := meshaccess.Engine(e.op.Mesh).Registry
+	registry := engine.Of(e.op.Mesh).Registry
 	processes, err := registry.Processes(t.Context())
 	e.check(err)
 	next := processes[0]

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -25,7 +26,7 @@ func (e *env) declare(retention time.Duration) {
 	topic := placed
 	topic.Retention = retention
 	m, stop := e.Handle(mesh.Handle(topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error { return nil }))
-	e.check(m.WaitStarted(e.t.Context()))
+	e.check(engine.Of(m).WaitStarted(e.t.Context()))
 	stop()
 }
 

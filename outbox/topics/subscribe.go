@@ -12,14 +12,14 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -122,8 +122,8 @@ func (o Operator) subscribe(ctx context.Context, consumer, eventType string, fro
 
 // ownerUnlessTap returns the durable that owns a consumer, if any. It refuses a tap, by either of its names. A consumer that
 // taps merely listen to is accepted, because its owner may be deployed later.
-func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (mesh.Durable, error) {
-	registry := meshaccess.Engine(o.Mesh).Registry
+func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (meshtype.Durable, error) {
+	registry := engine.Of(o.Mesh).Registry
 	owner, owned, err := registry.Owner(ctx, consumer)
 	if err != nil {
 		return owner, err
@@ -138,8 +138,8 @@ func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (mesh.Dur
 }
 
 // ownersOf returns the durables of owners by consumer.
-func ownersOf(durables []mesh.Durable) map[string]mesh.Durable {
-	owners := map[string]mesh.Durable{}
+func ownersOf(durables []meshtype.Durable) map[string]meshtype.Durable {
+	owners := map[string]meshtype.Durable{}
 	for _, d := range durables {
 		for _, consumer := range d.Consumers {
 			owners[consumer] = d
@@ -193,7 +193,7 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 }
 
 func (o Operator) refuseReplaced(ctx context.Context) error {
-	return outboxaccess.Private.RefuseReplaced(ctx, outbox.Operator{DB: o.DB, Mesh: o.Mesh, Schema: o.Schema})
+	return outbox.Operator{DB: o.DB, Mesh: o.Mesh, Schema: o.Schema}.RefuseReplaced(ctx)
 }
 
 const selectAwaiting = `select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'dead') and progress::text ~ $2)`

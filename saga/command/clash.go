@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/mesh"
 )
 
@@ -30,7 +30,7 @@ func checkClash(ctx context.Context, m *mesh.Mesh, outbox string, cmd, stored *C
 		return nil
 	}
 	if first := stored.Outboxes[0]; first != outbox {
-		rewinds, err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Rewinds(ctx)
+		rewinds, err := marks.In(engine.Of(m).Registry.Checkpoints.Bucket, m.Now).Rewinds(ctx)
 		if err != nil || !slices.Contains(rewinds.Former(outbox), first) {
 			return err
 		}

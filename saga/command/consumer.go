@@ -12,11 +12,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -108,7 +108,7 @@ func (s *consumerRunner) run(ctx, handling context.Context) {
 func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	if s.durable == nil {
 		if err := s.bind(ctx); errors.Is(err, jetstream.ErrStreamNotFound) {
-			return errors.Join(err, s.executor.m.EnsureTopology(ctx)) // the stream was lost, for example with a server's disk
+			return errors.Join(err, engine.Of(s.executor.m).Topology.EnsureTopology(ctx)) // the stream was lost, for example with a server's disk
 		} else if err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	defer deny(nil)
 	names := s.executor.m.Names
 	subject := jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + names.CommandsStream() + "." + names.ExecutorDurable(s.consumer)
-	defer meshaccess.Engine(s.executor.m).Bus.OnDenied(func(e *mesh.PermissionError) bool {
+	defer engine.Of(s.executor.m).Bus.OnDenied(func(e *mesh.PermissionError) bool {
 		ours := natsrights.Plain(e.Subject) == subject
 		if ours {
 			deny(e)

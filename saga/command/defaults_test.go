@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -81,7 +82,7 @@ func TestDefaultsRunWrittenCommandsAsTheHandlersUser(t *testing.T) {
 		return m
 	}
 	admin := on(mesh.RoleAdmin)
-	if err := admin.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(admin).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	e := &env{t: t, log: log, m: admin, Commands: command.Commands{Mesh: admin}}
@@ -120,15 +121,15 @@ func TestDefaultsAddABridgeButNoProcess(t *testing.T) {
 			bridges   int
 		}{"added": {false, 2}, "own": {true, 1}} {
 			_, m := e.mesh(mesh.Config{Prefix: prefix, Service: "billing", Instance: strings.Repeat("é", 127)})
-			if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+			if err := engine.Of(m).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 				t.Fatal(err)
 			}
 			m.Handle(mesh.Handle(mesh.RawRoute("mail", "sent"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 			if c.hasBridge {
 				m.Handle(command.Bridge(command.Commands{Mesh: m}))
 			}
-			e.run("mesh", m.Run)
-			if err := m.WaitStarted(t.Context()); err != nil {
+			e.run("mesh", engine.Of(m).Run)
+			if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			for _, consumer := range []string{"payment", "shipping"} {
@@ -165,8 +166,8 @@ func TestDefaultsStopAnExecutorWhoseBridgeCannotStart(t *testing.T) {
 		rival := command.Bridge(e.Commands)
 		rival.Name = "rival"
 		e.m.Handle(rival)
-		e.run("rival", e.m.Run)
-		if err := e.m.WaitStarted(t.Context()); err != nil {
+		e.run("rival", engine.Of(e.m).Run)
+		if err := engine.Of(e.m).WaitStarted(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		_, m := e.mesh(mesh.Config{})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/defaults"
@@ -22,7 +23,6 @@ import (
 	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -134,7 +134,7 @@ func (x *Executor) Run(ctx context.Context) error {
 		return errors.Join(err, closedError(x.m.Conn()))
 	}
 	defer x.flood.Flush()
-	defer meshaccess.Engine(x.m).Bus.OnDenied(x.logDenied())()
+	defer engine.Of(x.m).Bus.OnDenied(x.logDenied())()
 	// Handlers outlive ctx. The sweep outlives the handlers, because it cancels them when an operator overrules a
 	// claim.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
@@ -171,15 +171,15 @@ func (x *Executor) Run(ctx context.Context) error {
 
 // runBridge uses a second mesh, because the executor's mesh may already run, or may never run.
 func (x *Executor) runBridge(ctx context.Context) error {
-	if meshaccess.Private.Owns(x.m, BridgeConsumer, BridgeType) {
+	if engine.Of(x.m).Owns(BridgeConsumer, BridgeType) {
 		return nil
 	}
-	m, err := meshaccess.Private.Beside(x.m, "bridge", x.cfg.Logger)
+	m, err := engine.Of(x.m).Beside("bridge", x.cfg.Logger)
 	if err != nil {
 		return err
 	}
 	m.Handle(Bridge(Commands{Mesh: m}))
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }
 
 // newRunners validates the settings and handlers, and returns one runner for each consumer.
@@ -188,7 +188,7 @@ func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 16)
 	cfg.Timeout = cmp.Or(cfg.Timeout, defaults.Timeout)
 	cfg.ClaimTimeout = cmp.Or(cfg.ClaimTimeout, defaults.ClaimTimeout)
-	if meshaccess.Engine(x.m).Bus.Tuning.NoLongWaits {
+	if engine.Of(x.m).Bus.Tuning.NoLongWaits {
 		cfg.RetryFor = cmp.Or(cfg.RetryFor, mesh.Off)
 		cfg.AwaitHandler = cmp.Or(cfg.AwaitHandler, mesh.Off)
 	}
@@ -236,7 +236,7 @@ func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 // start verifies the topology and binds the durables. It waits while the server cannot be reached.
 func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) error {
 	for b := retry.Start(50*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
-		err := x.m.EnsureTopology(ctx)
+		err := engine.Of(x.m).Topology.EnsureTopology(ctx)
 		for _, consumer := range slices.Sorted(maps.Keys(by)) {
 			if err == nil {
 				err = by[consumer].bind(ctx)
@@ -245,7 +245,7 @@ func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) err
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
-		if !bus.Unreachable(err) && !meshaccess.Engine(x.m).Bus.AwaitsStreams(err) {
+		if !bus.Unreachable(err) && !engine.Of(x.m).Bus.AwaitsStreams(err) {
 			return err
 		}
 		if b.Pause >= time.Second {

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -43,7 +44,7 @@ func at(t testing.TB, url string, via ...nats.Option) *env {
 	t.Helper()
 	e := &env{t: t, url: url, via: via, log: meshtest.Logger(t)}
 	e.nc, e.m = e.mesh(mesh.Config{})
-	if err := e.m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(e.m).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	e.Commands = command.Commands{Mesh: e.m}

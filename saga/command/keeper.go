@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -23,22 +23,17 @@ import (
 	"jetmesh/outbox"
 )
 
-// private serves the admin server.
-type private struct{}
-
-func init() { sibling.Command = private{} }
-
-// NewKeeper returns a keeper that copies into an outbox. The caller runs the view.
-func (private) NewKeeper(v *View, pool *pgxpool.Pool, schema outbox.Schema) sibling.CommandKeeper {
-	return &keeper{view: v, db: readcommitted.DB{Pool: pool}, schema: schema, copies: map[string]bool{}}
+// Keeper returns a keeper that copies into an outbox. The caller runs the view.
+func (v *View) Keeper(pool *pgxpool.Pool, schema outbox.Schema) *Keeper {
+	return &Keeper{view: v, db: readcommitted.DB{Pool: pool}, schema: schema, copies: map[string]bool{}}
 }
 
-// A keeper gives an unfinished command that has no outbox row the row that [Write] and the bridge would have left. The
+// A Keeper is part of the admin server. It gives an unfinished command that has no outbox row the row that [Write] and the bridge would have left. The
 // relay then restores it like any other.
 //
 // The keeper also notes the ends of these commands itself. They run, or operators end them, whether or not a relay and a
 // sweep are there to do that, and an ended command must not come back.
-type keeper struct {
+type Keeper struct {
 	view   *View
 	db     readcommitted.DB
 	schema outbox.Schema
@@ -62,15 +57,15 @@ const insertCopy = `
 insert into {{schema}}.outbox as o (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id, max_retries,
 	status, published_at, settled_at, command_ended)
 values ($1, '` + BridgeConsumer + `', '` + BridgeType + `', $2, $3, $4, '` + mesh.DefaultContentType + `',
-	jsonb_strip_nulls(jsonb_build_object('` + sibling.CommandCopy + `', 'true', '` + tenant.Header + `', nullif($5::text, ''))), $6, $7,
+	jsonb_strip_nulls(jsonb_build_object('` + wire.CommandCopy + `', 'true', '` + tenant.Header + `', nullif($5::text, ''))), $6, $7,
 	'dispatched', now(), now(), false)
 on conflict (id) do update set (aggregate_type, aggregate_id, payload, content_type, headers, trace_id, settled_at, command_ended) =
 	(excluded.aggregate_type, excluded.aggregate_id, excluded.payload, excluded.content_type, excluded.headers, excluded.trace_id, now(), false)
-where o.command_ended and o.headers ? '` + sibling.CommandCopy + `' and o.settled_at < $8`
+where o.command_ended and o.headers ? '` + wire.CommandCopy + `' and o.settled_at < $8`
 
 // Keep copies a command, unless it has ended or has a row. It returns the revision of the command's document, which it
 // changes, or 0 if it has changed nothing. If it fails, Run tries again.
-func (k *keeper) Keep(ctx context.Context, id string) (revision uint64, err error) {
+func (k *Keeper) Keep(ctx context.Context, id string) (revision uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	defer cancel()
 	cmd, _, err := k.view.store.get(ctx, id)
@@ -129,14 +124,14 @@ func (s store) addOutbox(ctx context.Context, id, source string) (uint64, error)
 	return 0, fmt.Errorf("command: add an outbox to %s: %w", id, ErrConflict)
 }
 
-func (k *keeper) watch(id string, ended bool) {
+func (k *Keeper) watch(id string, ended bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.copies[id] = ended
 }
 
 // Run notes the ends of copied commands, and copies the commands that only NATS has, until ctx ends.
-func (k *keeper) Run(ctx context.Context) error {
+func (k *Keeper) Run(ctx context.Context) error {
 	loaded, warned := false, false
 	var copiedAt time.Time
 	for range retry.NowAndEvery(ctx, endsInterval) {
@@ -164,10 +159,10 @@ func (k *keeper) Run(ctx context.Context) error {
 
 const selectCopies = `
 select id::text, command_ended from {{schema}}.outbox
-where consumer = '` + BridgeConsumer + `' and headers ? '` + sibling.CommandCopy + `' and (not command_ended or command_ended and headers ? 'command-expires')`
+where consumer = '` + BridgeConsumer + `' and headers ? '` + wire.CommandCopy + `' and (not command_ended or command_ended and headers ? 'command-expires')`
 
 // load finds the copies of unfinished and skipped commands.
-func (k *keeper) load(ctx context.Context) error {
+func (k *Keeper) load(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	rows, err := k.db.Query(ctx, k.schema.SQL(selectCopies))
@@ -189,9 +184,9 @@ func (k *keeper) load(ctx context.Context) error {
 const updateCopy = `
 update {{schema}}.outbox
 set command_ended = $2, headers = headers - 'command-expires' || jsonb_strip_nulls(jsonb_build_object('command-expires', nullif($3::text, '')))
-where id = $1 and headers ? '` + sibling.CommandCopy + `'`
+where id = $1 and headers ? '` + wire.CommandCopy + `'`
 
-func (k *keeper) noteEnds(ctx context.Context) error {
+func (k *Keeper) noteEnds(ctx context.Context) error {
 	k.mu.Lock()
 	copies := maps.Clone(k.copies)
 	k.mu.Unlock()
@@ -220,7 +215,7 @@ func (k *keeper) noteEnds(ctx context.Context) error {
 	return nil
 }
 
-func (k *keeper) copyAll(ctx context.Context) error {
+func (k *Keeper) copyAll(ctx context.Context) error {
 	for _, id := range k.view.withoutRow(now(k.view.store.m).Add(-copyAfter)) {
 		if _, err := k.Keep(ctx, id); errors.Is(err, errDatabase) || ctx.Err() != nil {
 			return err

@@ -19,6 +19,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -102,7 +103,7 @@ func (s *childSpec) main() error {
 		sub := command.Bridge(c)
 		sub.AckWait = time.Second
 		m.Handle(sub)
-		return m.Run(ctx)
+		return engine.Of(m).Run(ctx)
 	}
 	cfg := quick()
 	cfg.Logger = log

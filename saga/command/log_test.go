@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -37,7 +38,7 @@ func TestServiceLogsFailedCommandsAndEachOutageOnce(t *testing.T) {
 		}
 	}
 	m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	e.run("mesh", m.Run)
+	e.run("mesh", engine.Of(m).Run)
 	x := command.NewExecutor(m, quick()) // it inherits the mesh's logger
 	x.Handle(command.OnRaw("payment", "payment.refund", func(_ context.Context, d command.Delivery[[]byte]) error {
 		if d.Attempt == 1 {

@@ -16,7 +16,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
@@ -26,7 +25,7 @@ import (
 // is lost. So the outbox must learn when the command has settled. The sweeps report this, because they see every write:
 // including those of operators (who may not publish outcomes), and of executors that were killed right afterwards.
 
-const outboxesKey = sibling.CommandOutboxes
+const outboxesKey = wire.CommandOutboxes
 
 // withOutboxes returns headers with the list of outboxes replaced. It does not modify its argument.
 func withOutboxes(headers map[string]string, outboxes []string) map[string]string {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -77,7 +77,7 @@ func TestCommandComesBackWhenOnlyTheBridgesRecordOutlivesAPowerCut(t *testing.T)
 	rec := ledger.NewRecord(&row.Event, command.BridgeConsumer, time.Now())
 	rec.UpdatedAt = rec.CreatedAt
 	ledger.Conclude(rec, mesh.Attempt{Number: 1, StartedAt: rec.CreatedAt}, nil, mesh.Backoff{})
-	if _, err := meshaccess.Engine(e.m).Ledger.Store(t.Context(), rec, 0); err != nil {
+	if _, err := engine.Of(e.m).Ledger.Store(t.Context(), rec, 0); err != nil {
 		t.Fatal(err)
 	}
 	db.Handle(command.Bridge(e.Commands))

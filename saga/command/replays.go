@@ -1,19 +1,19 @@
 package command
 
-import "jetmesh/mesh"
+import "jetmesh/internal/engine/meshtype"
 
 // Replays tallies the commands by their [Command].DecisionID.
-func (v *View) Replays() (map[string]*mesh.Replays, mesh.Freshness) {
+func (v *View) Replays() (map[string]*meshtype.Replays, meshtype.Freshness) {
 	l := v.rlockSorted()
 	defer v.mu.RUnlock()
-	jobs := map[string]*mesh.Replays{}
+	jobs := map[string]*meshtype.Replays{}
 	for _, c := range l.order {
 		if c.DecisionID == "" {
 			continue
 		}
 		job := jobs[c.DecisionID]
 		if job == nil {
-			job = &mesh.Replays{}
+			job = &meshtype.Replays{}
 			jobs[c.DecisionID] = job
 		}
 		job.Seen++

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -26,7 +27,7 @@ func TestEachRoleDoesItsPartInCommands(t *testing.T) {
 		return m
 	}
 	admin, handler, relay := on(mesh.RoleAdmin), on(mesh.RoleHandler), on(mesh.RoleRelay)
-	if err := admin.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(admin).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	e := &env{t: t, log: log, m: admin, Commands: command.Commands{Mesh: admin}}
@@ -37,7 +38,7 @@ func TestEachRoleDoesItsPartInCommands(t *testing.T) {
 	}
 	e.run("relay", r.Run)
 	handler.Handle(command.Bridge(command.Commands{Mesh: handler}))
-	e.run("bridge", handler.Run)
+	e.run("bridge", engine.Of(handler).Run)
 	e.run("sweeper", command.Sweeper{Mesh: on(mesh.RoleHandler), Interval: quick().SweepInterval, Logger: log}.Run)
 	e.executeOn(on(mesh.RoleHandler), quick(), command.OnRaw("payment", mesh.AnyType, nothing))
 	v := command.NewView(admin, log)

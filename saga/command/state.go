@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -197,7 +198,7 @@ func (c *Command) setSettled(now time.Time, retention time.Duration) {
 
 // setFailed records a failure and plans the retry, by the same rules as for events.
 func (c *Command) setFailed(f *invoke.Failure, now time.Time, b mesh.Backoff) {
-	r := mesh.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
+	r := meshtype.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
 	if now.Before(c.RetryUntil) {
 		r.MaxRetries = math.MaxInt
 		c.FailingSince = cmp.Or(c.FailingSince, now)

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
-	"jetmesh/mesh"
 )
 
 // A Filter selects commands; fields that are set must all match.
@@ -41,7 +41,7 @@ type Summary struct {
 
 // Summarize counts the failed and skipped commands that match, by consumer, type, aggregate type and status. A failed
 // command is retryable while another attempt is planned. A skipped command counts until a few seconds after it expires.
-func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
+func (v *View) Summarize(f Filter) ([]Summary, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	tally := &v.mirror.Data().tally

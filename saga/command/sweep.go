@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
@@ -157,12 +157,12 @@ func (w *sweep) reportStatus(id string, i *indexHeader, msg *streamread.Message)
 	switch {
 	case i.settled():
 		if now(w.store.m).Sub(msg.Time) < reportWindow {
-			w.reporter.add(id, sibling.CommandEnded, msg)
+			w.reporter.add(id, wire.CommandEnded, msg)
 		}
 	case !w.synced: // at startup, report open commands again: their rows may lack the mark that keeps them
-		w.reporter.add(id, sibling.CommandMade, msg)
+		w.reporter.add(id, wire.CommandMade, msg)
 	case !known && i.epoch > 1: // the command may have been skipped and then replayed, which takes two epochs
-		w.reporter.add(id, sibling.CommandOpen, msg)
+		w.reporter.add(id, wire.CommandOpen, msg)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -26,7 +27,7 @@ func sized(t *testing.T, bytes int64) *env {
 	e.nc, e.m = e.mesh(mesh.Config{})
 	topology := meshtest.Topology
 	topology.MaxCommandBytes = bytes
-	if err := e.m.ApplyTopology(t.Context(), topology); err != nil {
+	if err := engine.Of(e.m).Topology.ApplyTopology(t.Context(), topology); err != nil {
 		t.Fatal(err)
 	}
 	e.Commands = command.Commands{Mesh: e.m}

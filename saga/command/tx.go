@@ -10,11 +10,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -44,16 +44,16 @@ const bridgeRetries = 1000
 // The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
 // a warning for another payload. If this outbox wrote that command too, from another cause, the event is a clash of keys.
 func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Command) (Enqueued, error) {
-	_, traced, err := outboxaccess.Private.Open(box, tx)
+	_, traced, err := box.Core().Open(tx)
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: write: %w", err)
 	}
-	ctx = outboxaccess.Private.Advised(ctx, box)
+	ctx = box.Core().Advised(ctx)
 	if cmd.TraceID == "" {
 		ctx = traced(ctx)
 	}
 	event := cmd.event()
-	outboxaccess.Private.ContextHeaders(box).Fill(ctx, &event)
+	box.Core().ContextHeaders().Fill(ctx, &event)
 	cmd.Headers = event.Headers
 	cmd, err = prepare(ctx, cmd)
 	if err != nil {
@@ -126,7 +126,7 @@ func Bridge(c Commands) mesh.Subscription {
 		if !cmd.hasOwnLimit() {
 			cmd.MaxRetries = 0 // Write has filled in the default
 		}
-		if sibling.RunsDespiteNote(ctx) { // a replayed clash gets its id from its key with a suffix
+		if handlerdb.RunsDespiteNote(ctx) { // a replayed clash gets its id from its key with a suffix
 			cmd.IdempotencyKey = cmp.Or(cmd.IdempotencyKey, cmd.ID)
 			cmd.ID = ""
 		}
@@ -143,14 +143,14 @@ func Bridge(c Commands) mesh.Subscription {
 			return mesh.Permanent(err)
 		}
 		if errors.Is(err, ErrFull) {
-			return mesh.Postpone(time.Minute, sibling.Fault{Err: err})
+			return mesh.Postpone(time.Minute, invoke.Fault{Err: err})
 		}
 		if err != nil || outbox == "" {
 			return err
 		}
-		state := sibling.CommandMade
+		state := wire.CommandMade
 		if e.Command.settled() {
-			state = sibling.CommandEnded
+			state = wire.CommandEnded
 		}
 		var expires time.Time
 		if e.Command.Status == StatusSkipped {
@@ -161,5 +161,5 @@ func Bridge(c Commands) mesh.Subscription {
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute
 	s.Unordered = true
-	return meshaccess.Private.BuiltIn(s)
+	return engine.BuiltIn(s)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/streamread"
@@ -245,27 +246,27 @@ func (v *View) isExpired(c *entry, now time.Time) bool {
 }
 
 // Freshness reports how current the view's data is.
-func (v *View) Freshness() mesh.Freshness {
+func (v *View) Freshness() meshtype.Freshness {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.freshness()
 }
 
-func (v *View) freshness() mesh.Freshness {
-	return mesh.Freshness{AsOf: v.mirror.AsOf().At, Stale: v.mirror.Stale()}
+func (v *View) freshness() meshtype.Freshness {
+	return meshtype.Freshness{AsOf: v.mirror.AsOf().At, Stale: v.mirror.Stale()}
 }
 
 // List returns one page of commands, the newest first by CreatedAt, without payload, headers and attempts: see
 // [Commands.Get]. limit is 1 to 200; cursor comes from the previous page, "" for the first; the cursor returned is ""
 // on the last page.
-func (v *View) List(f Filter, limit int, cursor string) (page []Command, next string, freshness mesh.Freshness, err error) {
+func (v *View) List(f Filter, limit int, cursor string) (page []Command, next string, freshness meshtype.Freshness, err error) {
 	if limit < 1 || limit > 200 {
-		return nil, "", mesh.Freshness{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to 200, not %d", limit)}
+		return nil, "", meshtype.Freshness{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to 200, not %d", limit)}
 	}
 	var below *entry
 	if cursor != "" {
 		if below, err = parseCursor(f, cursor); err != nil {
-			return nil, "", mesh.Freshness{}, err
+			return nil, "", meshtype.Freshness{}, err
 		}
 	}
 	now := now(v.store.m)
@@ -308,7 +309,7 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 }
 
 // Choose returns the ids and statuses of the commands that match, and for which keep reports true, the oldest first.
-func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, mesh.Freshness) {
+func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, meshtype.Freshness) {
 	now := now(v.store.m)
 	l := v.rlockSorted()
 	defer v.mu.RUnlock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -113,7 +114,7 @@ func TestViewFollowsABucketThatIsMadeAnew(t *testing.T) {
 	if err := e.m.JetStream().DeleteStream(t.Context(), "KV_mesh-commands"); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(e.m).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {

@@ -9,9 +9,9 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine/lastingid"
-	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/message/lineage"
 )
 
 // callingFlowKey marks the context of Done, Undone and Late with their flow.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -29,7 +29,7 @@ func freeIDForClash(ctx context.Context, tx flowstore.Tx, definition, id string)
 		return err
 	}
 	if !earlier.State.Finished() || earlier.Flagged() {
-		return mesh.Permanent(&sibling.CodedError{Code: action.CodeClash, Text: fmt.Sprintf(
+		return mesh.Permanent(&invoke.CodedError{Code: action.CodeClash, Text: fmt.Sprintf(
 			"flow: the run of a clash needs the id of an earlier flow that is unfinished or flagged: let that end, or undo or resolve it, and replay this (%s %q, flow %s)",
 			definition, id, earlier.ID)})
 	}

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/saga"
 )
 

@@ -10,13 +10,12 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/saga"
@@ -39,7 +38,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 		return nil
 	}
 	// Read the mesh's clock before the database's, so that an event never seems older than it is.
-	meshNow := meshaccess.Private.Now(&d)
+	meshNow := consume.CallOf(d.Call).Now()
 	var row flowstore.Row
 	var restored bool
 	if d.Type == flowstate.TypeTimer {
@@ -146,7 +145,7 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 	ofEvent := travel.Suffix(ctx)
 	ctx = travel.Only(ctx, r.Flow.Headers)
 	if suffix := travel.Suffix(ctx); suffix != ofEvent {
-		conn, _, err := outboxaccess.Private.Open(h.Outbox, tx)
+		conn, _, err := h.Outbox.Core().Open(tx)
 		if err == nil {
 			_, err = conn.Exec(ctx, action.SetSuffix, string(suffix))
 		}
@@ -154,7 +153,7 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 			return err
 		}
 	}
-	if err := outboxaccess.Private.BeforeHandler(ctx, h.Outbox, tx); err != nil {
+	if err := h.Outbox.Core().BeforeHandler(ctx, tx); err != nil {
 		return err
 	}
 	f, err := view[S](&r.Flow)
@@ -252,7 +251,7 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 		d.Note("dropped: the payload is not a relay's report of a failover")
 		return nil
 	}
-	meshNow := meshaccess.Private.Now(&d)
+	meshNow := consume.CallOf(d.Call).Now()
 	now, err := tx.Now(ctx)
 	if err != nil {
 		return err

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -52,8 +53,8 @@ var ErrReplyLater = errors.New("flow: the reply follows later")
 // A rollback does not take back a call to an outside system. If fn makes one, send [Caller].Key as its idempotency key,
 // and undo it with [HandleUndoAlways]. Refuse only if no attempt can have had an effect, because no undo follows.
 func Handle[Tx, Q, R any](box outbox.Client[Tx], r Request[Q, R], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
-	sub := outbox.Handle(box, routeOf[Q](r.Consumer, r.Type), participate(box, asRequest, fn))
-	return meshaccess.Private.WithShapes(sub, r.shapes)
+	sub := barrierFirst(box, r.Consumer, r.Type, participate(box, asRequest, fn))
+	return engine.WithShapes(sub, r.shapes)
 }
 
 // HandleUndo makes the participant's subscription for the undo of a request that changes only the client's database. fn
@@ -77,15 +78,13 @@ func HandleUndoAlways[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx c
 }
 
 func handleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], as role, fn func(context.Context, Tx, mesh.Delivery[Q]) error) mesh.Subscription {
-	return outbox.Handle(box, routeOf[Q](u.Consumer, u.Type), participate(box, as, withoutData(fn)))
+	return barrierFirst(box, u.Consumer, u.Type, participate(box, as, withoutData(fn)))
 }
 
-// routeOf returns a route on which the barrier comes before the payload. A request that does not decode has had no effect,
-// so its undo must be confirmed, although that has the same payload.
-func routeOf[Q any](consumer, eventType string) mesh.Route[Q] {
-	route := mesh.Route[Q]{Consumer: consumer, Type: eventType}
-	meshaccess.Private.DeferDecodeError(&route)
-	return route
+// barrierFirst makes a subscription in which the barrier comes before the payload. A request that does not decode has had
+// no effect, so its undo must be confirmed, although that has the same payload.
+func barrierFirst[Tx, Q any](box outbox.Client[Tx], consumer, eventType string, fn func(context.Context, Tx, mesh.Delivery[Q]) error) mesh.Subscription {
+	return engine.Lenient(outbox.Handle(box, mesh.Route[Q]{Consumer: consumer, Type: eventType}, fn))
 }
 
 // A role says what a participant's handler takes.
@@ -160,7 +159,7 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], as role,
 				return err
 			}
 		}
-		if err := meshaccess.Private.DecodeError(&d); err != nil {
+		if err := consume.CallOf(d.Call).DecodeError(); err != nil {
 			return err
 		}
 		reply, err := fn(ctx, own, d)

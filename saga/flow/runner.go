@@ -8,7 +8,6 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -79,14 +78,14 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return failed(err)
 	}
-	ctx = outboxaccess.Private.Advised(ctx, r.Outbox)
+	ctx = r.Outbox.Core().Advised(ctx)
 	warnOfMissingUnits(ctx, def)
 	warnOfLoss(ctx, def.Name, &data)
 	// This event is never written. It validates the aggregate, and finds the trace id and the headers that the flow's
 	// events share.
 	e := mesh.Event{Consumer: "any", Type: "flow.start", AggregateType: def.AggregateType, AggregateID: id, Payload: encoded}
 	ctx = t.Traced(ctx)
-	outboxaccess.Private.ContextHeaders(r.Outbox).Fill(ctx, &e)
+	r.Outbox.Core().ContextHeaders().Fill(ctx, &e)
 	e.Trace(ctx)
 	if err := e.Validate(); err != nil {
 		return failed(err)
@@ -177,7 +176,7 @@ func (r Runner[S, Tx]) Update(ctx context.Context, tx Tx, id string, change func
 	if err != nil {
 		return err
 	}
-	ctx = outboxaccess.Private.Advised(ctx, r.Outbox)
+	ctx = r.Outbox.Core().Advised(ctx)
 	result, err := flowstate.Update(r.Definition.advised(ctx, *def), row.Flow, row.Now, func(stored json.RawMessage) (json.RawMessage, error) {
 		data, value, err := changeData(stored, change)
 		if err != nil {

@@ -3,9 +3,9 @@ package flow
 import (
 	"reflect"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 )
 
 // shapes returns the payloads that the flow's steps read and write, and the shape of its data. They replace the reader
@@ -68,7 +68,7 @@ func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer
 	if s.topic.Codec == nil {
 		r.Shape = shape.OfReader(reflect.TypeFor[T]())
 	} else {
-		w, _ := meshaccess.Private.TopicShape(s.topic)
+		w, _ := engine.TopicShape(s.topic)
 		r.ContentType = w.ContentType
 		r.Unknown = shape.Codec
 	}

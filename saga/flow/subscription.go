@@ -7,11 +7,10 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -27,17 +26,18 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 	h := &handler[S, Tx]{Runner: r}
 	consumer := flowstate.Consumer(d.Name)
 	// The client's function must wait until the flow and its headers are read; see [handler.call].
-	sub := meshaccess.Private.BuiltIn(outbox.Handle(outboxaccess.Plain(r.Outbox), mesh.RawRoute(consumer, mesh.AnyType), h.handle))
+	sub := engine.BuiltIn(outbox.Handle(r.Outbox.Core().Plain(), mesh.RawRoute(consumer, mesh.AnyType), h.handle))
 	var err error
 	if h.def, err = d.compile(); err != nil {
 		return sub.Invalid(err)
 	}
-	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverDeadLetter), h.shapes)
+	sub.Binding.Handler = neverDeadLetter(sub.Binding.Handler)
+	sub = engine.WithShapes(sub, h.shapes)
 	sub.Title = "Runs the flows of " + d.Name
 	h.def.HasLate = r.Late != nil
 	for _, s := range h.def.Steps {
 		for _, e := range s.Events {
-			sub = meshaccess.Private.AlsoSubscribed(sub, consumer, e.Type, h.topicStart)
+			sub = engine.AlsoSubscribed(sub, e.Type, h.topicStart)
 		}
 	}
 	return sub
@@ -54,7 +54,7 @@ type handler[S, Tx any] struct {
 // awaited events, and could be mistaken for them. If the flows cannot be read, it returns the zero time, which means
 // the topic's oldest event.
 func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
-	if outboxaccess.Private.Shared(h.Outbox) { // a handler may be using the connection
+	if h.Outbox.Core().Shared() { // a handler may be using the connection
 		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -118,6 +118,6 @@ func neverDeadLetter(once mesh.Handler) mesh.Handler {
 		if err == nil {
 			return nil
 		}
-		return mesh.Postpone(min(max(time.Since(d.Time)/4, time.Second), 30*time.Second), sibling.Fault{Err: err})
+		return mesh.Postpone(min(max(time.Since(d.Time)/4, time.Second), 30*time.Second), invoke.Fault{Err: err})
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 )
@@ -31,7 +31,7 @@ func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	tb.Helper()
 	cfg.Pool = env.Pool
 	cfg.Schema = env.Schema
-	cfg.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, meshaccess.Engine(env.Mesh).Bus.Tenant)
+	cfg.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, engine.Of(env.Mesh).Bus.Tenant)
 	if cfg.Slog == nil {
 		cfg.Logger = logging.Or(cfg.Logger, env.Logger)
 	}
@@ -69,7 +69,7 @@ func (s *Sagas) Settle() {
 		}
 		_, err := s.env.Pool.Exec(s.tb.Context(), s.env.Schema.SQL(skipBackoff))
 		s.check(err)
-		stats, err := s.Executor.Relay().RunOnce(sibling.IgnoreRetryFor(ctx))
+		stats, err := s.Executor.Relay().RunOnce(tuning.IgnoreRetryFor(ctx))
 		if ctx.Err() != nil {
 			s.tb.Fatalf("sagatest: after %s, not all sagas have ended\n%s", s.env.Timeout, s.listing())
 		}

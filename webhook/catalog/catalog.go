@@ -12,6 +12,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 )
@@ -78,11 +79,11 @@ func decodeValidJSON(data []byte) any {
 
 // A Catalog stores event types in the KV bucket mesh-webhooks. Every tenant may receive its own events of these types.
 // Changing it needs a connection with the admin role.
-type Catalog struct{ documents mesh.Documents }
+type Catalog struct{ documents engine.Documents }
 
 // New returns the catalog of a mesh.
 func New(m *mesh.Mesh) Catalog {
-	return Catalog{mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}}
+	return Catalog{engine.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}}
 }
 
 // Put adds a type, or replaces the type with the same name.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
@@ -24,11 +24,11 @@ func (r *Runner) admit(ctx context.Context, e *Endpoint, d mesh.Delivery[[]byte]
 	passes := e.Passes(&d.Event)
 	// The router or an operator may know of a newer filter, choice or catalog than this process.
 	if err := r.registry.directory.sync(ctx); err != nil {
-		return false, mesh.Postpone(time.Second, sibling.Fault{Err: err})
+		return false, mesh.Postpone(time.Second, invoke.Fault{Err: err})
 	}
 	switch current := r.registry.directory.get(e.ID); {
 	case current == nil || current.Revision != e.Revision:
-		return false, mesh.Postpone(0, sibling.Fault{Err: mesh.ErrConflict})
+		return false, mesh.Postpone(0, invoke.Fault{Err: mesh.ErrConflict})
 	case e.Wants(&d.Event):
 		return true, nil
 	case !passes:
@@ -36,7 +36,7 @@ func (r *Runner) admit(ctx context.Context, e *Endpoint, d mesh.Delivery[[]byte]
 		return false, nil
 	}
 	if err := r.noteUnsent(ctx, e, d); err != nil {
-		return false, mesh.Postpone(time.Second, sibling.Fault{Err: err})
+		return false, mesh.Postpone(time.Second, invoke.Fault{Err: err})
 	}
 	d.Note("not sent: " + e.WhyNot(&d.Event))
 	return false, nil

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -32,7 +32,7 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 			outage, end := context.WithCancel(t.Context())
 			defer end()
 			var hanging, delivered atomic.Int32
-			shared := &sibling.Budget{Bytes: budget}
+			shared := &consume.Budget{Bytes: budget}
 			for _, name := range []string{"hangs", "hangs-too", "well"} {
 				s := mesh.Tap(name, mesh.Handle(mesh.RawRoute("webhook", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 					if name != "well" {
@@ -43,9 +43,9 @@ func TestHangingDurablesShareOneBudget(t *testing.T) {
 					return nil
 				}))
 				s.Unordered = !ordered
-				m.Handle(meshaccess.Private.Within(s, shared))
+				m.Handle(engine.Within(s, shared))
 			}
-			env.Run("taps", m.Run)
+			env.Run("taps", engine.Of(m).Run)
 			for i := range events {
 				e := numbered(i, strconv.Itoa(i), nil)
 				e.Payload = bytes.Repeat([]byte("1"), size)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -18,7 +19,7 @@ import (
 // A directory is an in-memory cache of the endpoints and the catalog's names. A sync costs one request if nothing has changed.
 // Cached endpoints are replaced, never modified, so callers can share them.
 type directory struct {
-	documents mesh.Documents
+	documents engine.Documents
 	changed   func(id string) // called after an endpoint was added, replaced or removed; may be nil
 
 	syncLock      chan struct{} // a mutex that a context can interrupt; guards the next three fields
@@ -42,7 +43,7 @@ type consumerTenant struct{ consumer, tenant string }
 // keeps delete markers.
 const fullReloadAge = 30 * time.Minute
 
-func newDirectory(d mesh.Documents) *directory {
+func newDirectory(d engine.Documents) *directory {
 	return &directory{documents: d, syncLock: make(chan struct{}, 1), byID: map[string]*Endpoint{}, queued: map[consumerTenant][]*Endpoint{}, broken: map[string]error{}}
 }
 

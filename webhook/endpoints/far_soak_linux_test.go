@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/lab/delay"
 	"jetmesh/internal/testkit/meshtest"
@@ -61,7 +62,7 @@ func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) 
 	})
 	e := f.queued(p, endpoints.Endpoint{Name: "far", Ordered: aggregates > 0, Owner: !queued})
 	name := endpoints.SubscriptionOf(e.ID)
-	if _, err := f.m.PauseSubscription(t.Context(), name, time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(f.m).Registry.PauseSubscription(t.Context(), name, time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	stop := f.run()
@@ -72,11 +73,11 @@ func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) 
 	f.Write(backlog...)
 	meshtest.Await(t, "the backlog", func() bool {
 		depths, _ := hookqueue.Of(f.m).Depths(t.Context(), "*")
-		s, err := f.m.Subscription(t.Context(), name)
+		s, err := engine.Of(f.m).Registry.Subscription(t.Context(), name)
 		return depths.Waiting[name] == events || err == nil && s.Lag() == events
 	})
 	stop()
-	if _, err := f.m.ResumeSubscription(t.Context(), name); err != nil {
+	if _, err := engine.Of(f.m).Registry.ResumeSubscription(t.Context(), name); err != nil {
 		t.Fatal(err)
 	}
 	stop = f.runFar(30 * time.Millisecond)

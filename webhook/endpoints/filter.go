@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/webhook"

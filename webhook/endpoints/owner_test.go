@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -42,7 +43,7 @@ func TestAnswerOfAnOwnerIsTheStatusOfTheEvent(t *testing.T) {
 	for status, dead := range map[string]bool{"410": true, "422": true, "404": false, "500": false} {
 		id := write(status)
 		f.AwaitStatus(id, outbox.StatusFailed)
-		rec, _, err := f.m.Record(t.Context(), endpoints.SubscriptionOf(e.ID), id)
+		rec, _, err := engine.Of(f.m).Ledger.Record(t.Context(), endpoints.SubscriptionOf(e.ID), id)
 		if err != nil || rec.Exhausted != dead || rec.MaxRetries != 10 {
 			t.Errorf("%s: got record %+v, error %v; want Exhausted %v and MaxRetries 10", status, rec, err, dead)
 		}

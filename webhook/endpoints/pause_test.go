@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/webhook/endpoints"
@@ -37,14 +38,14 @@ func TestPauseHoldsAQueuedRequestThatWaitsForTheRate(t *testing.T) {
 	f.Write(numbered(1, "a", nil), numbered(2, "b", nil))
 	meshtest.Await(t, "the first request", func() bool { return len(p.bodies("slow")) > 0 })
 	name := endpoints.SubscriptionOf(e.ID)
-	if _, err := f.m.PauseSubscription(t.Context(), name, time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(f.m).Registry.PauseSubscription(t.Context(), name, time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(2 * time.Second) // within which a pause reaches every process
 	paused.Store(true)
 	time.Sleep(interval - time.Second)
 	paused.Store(false)
-	if _, err := f.m.ResumeSubscription(t.Context(), name); err != nil {
+	if _, err := engine.Of(f.m).Registry.ResumeSubscription(t.Context(), name); err != nil {
 		t.Fatal(err)
 	}
 	p.await(t, "slow", 2)

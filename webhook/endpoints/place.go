@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -20,7 +20,7 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 		s := mesh.Handle(mesh.RawRoute(e.Consumers[0], mesh.AnyType), noopHandler)
 		s.Name = name
 		s.Unordered = e.Unordered
-		return m.Place(ctx, s)
+		return engine.Of(m).Place(ctx, s)
 	}
 	if err := r.directory.sync(ctx); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 	for _, consumer := range e.Consumers {
 		routers = append(routers, router(consumer, starts[consumer], noopHandler))
 	}
-	if err := m.Place(ctx, routers...); err != nil {
+	if err := engine.Of(m).Place(ctx, routers...); err != nil {
 		return err
 	}
 	return hookqueue.Of(m).Register(ctx, name, e.Consumers)
@@ -69,7 +69,7 @@ func noopHandler(context.Context, mesh.Delivery[[]byte]) error { return nil }
 
 // checkUnowned returns an error if another subscription already owns the endpoint's consumer.
 func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
-	owner, err := meshaccess.Engine(r.documents.Mesh).Registry.ClaimedBy(ctx, e.Consumers[0])
+	owner, err := engine.Of(r.documents.Mesh).Registry.ClaimedBy(ctx, e.Consumers[0])
 	if err != nil || owner == "" || owner == SubscriptionOf(e.ID) {
 		return err
 	}
@@ -86,7 +86,7 @@ func (r Registry) succeedOwner(ctx context.Context, e *Endpoint) error {
 	if err := r.checkUnowned(ctx, e); err != nil {
 		return err
 	}
-	return meshaccess.Engine(r.documents.Mesh).Registry.Inherit(ctx, SubscriptionOf(e.ID), e.Consumers[0], e.Ordered)
+	return engine.Of(r.documents.Mesh).Registry.Inherit(ctx, SubscriptionOf(e.ID), e.Consumers[0], e.Ordered)
 }
 
 // claim makes a new owner endpoint the owner of its consumer. If that fails, for example because a concurrent Create

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
@@ -47,8 +49,8 @@ func TestQueueKeepsEventsOrderAndAttemptsOverAKill(t *testing.T) {
 	f.run()
 	p.await(t, "ordered", 5)
 	f.awaitEmpty()
-	rec, _, err := f.m.Record(t.Context(), endpoints.SubscriptionOf(e.ID), first)
-	if got := slices.Compact(p.bodies("ordered")); strings.Join(got, "") != "41235" || err != nil || rec.RetryCount != 1 || rec.Status != mesh.RecordDispatched {
+	rec, _, err := engine.Of(f.m).Ledger.Record(t.Context(), endpoints.SubscriptionOf(e.ID), first)
+	if got := slices.Compact(p.bodies("ordered")); strings.Join(got, "") != "41235" || err != nil || rec.RetryCount != 1 || rec.Status != meshtype.RecordDispatched {
 		t.Errorf("got order %q, record %+v, error %v; want 4 1 2 3 5, dispatched after 1 retry", got, rec, err)
 	}
 }
@@ -87,7 +89,7 @@ func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 	p.await(t, "busy", 1)
 
 	// An operator's pause holds a queue like any subscription.
-	if s, err := f.m.PauseSubscription(t.Context(), down, time.Now().Add(time.Hour)); err != nil || s.Queue.PausedUntil.IsZero() {
+	if s, err := engine.Of(f.m).Registry.PauseSubscription(t.Context(), down, time.Now().Add(time.Hour), ""); err != nil || s.Queue.PausedUntil.IsZero() {
 		t.Fatalf("PauseSubscription = %+v, %v; want a paused queue", s, err)
 	}
 	f.Write(numbered(5, "e", toBusy))
@@ -95,7 +97,7 @@ func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 	if got := p.bodies("down"); len(got) != 1 {
 		t.Errorf("sent during the operator's pause: %q", got)
 	}
-	if _, err := f.m.ResumeSubscription(t.Context(), down); err != nil {
+	if _, err := engine.Of(f.m).Registry.ResumeSubscription(t.Context(), down); err != nil {
 		t.Fatal(err)
 	}
 	p.await(t, "down", 2)

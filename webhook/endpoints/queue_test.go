@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -30,7 +31,7 @@ func (f *fixture) awaitRunners(n int) {
 func (f *fixture) awaitEmpty() {
 	f.t.Helper()
 	meshtest.Await(f.t, "empty queues", func() bool {
-		router, err := f.m.Subscription(f.t.Context(), endpoints.RouterOf("webhook"))
+		router, err := engine.Of(f.m).Registry.Subscription(f.t.Context(), endpoints.RouterOf("webhook"))
 		depths, err2 := hookqueue.Of(f.m).Depths(f.t.Context(), "*")
 		return err == nil && err2 == nil && router.Lag() == 0 && len(depths.Waiting) == 0
 	})
@@ -132,7 +133,7 @@ func TestQueuesSendEachEndpointItsEventsOnce(t *testing.T) {
 	if !slices.Equal(batched, []int{1, 2, 3, 4}) {
 		t.Errorf("got batches %s, want events 1 to 4 once each", p.bodies("batch"))
 	}
-	if durables, err := f.m.Durables(t.Context()); err != nil || len(durables) != 1 || len(f.roles.Denied()) > 0 {
+	if durables, err := engine.Of(f.m).Registry.Durables(t.Context()); err != nil || len(durables) != 1 || len(f.roles.Denied()) > 0 {
 		t.Errorf("got %d durables, error %v, denied subjects %q; want 1 durable and nothing denied", len(durables), err, f.roles.Denied())
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh"
@@ -25,14 +26,14 @@ const keyPrefix = "endpoint."
 // use compare-and-set, so one of two concurrent changes fails with [mesh.ErrConflict]. They need a connection with the
 // admin role.
 type Registry struct {
-	documents mesh.Documents
+	documents engine.Documents
 	directory *directory
 	set       *kv.Set
 }
 
 // NewRegistry returns the registry of a mesh, whose connection must have the webhook or the admin role.
 func NewRegistry(m *mesh.Mesh) Registry {
-	documents := mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}
+	documents := engine.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}
 	return Registry{documents, newDirectory(documents), kv.OpenSet(m.JetStream(), documents.Bucket, keyPrefix+"*")}
 }
 

@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -19,7 +20,7 @@ import (
 func RouterOf(consumer string) string { return hookstream.RouterOf(consumer) }
 
 // IsRouter reports whether a subscription is a router; see [RouterOf].
-func IsRouter(s *mesh.SubscriptionState) bool {
+func IsRouter(s *meshtype.SubscriptionState) bool {
 	return hookstream.IsRouter(s.Name)
 }
 
@@ -35,7 +36,7 @@ func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscript
 	s.Title = "Copies events to webhook endpoints"
 	s.Concurrency = 64
 	s.AckWait = hookstream.RouterAckWait
-	return meshaccess.Private.BuiltIn(s)
+	return engine.BuiltIn(s)
 }
 
 // routerStarts returns each consumer's router's start, which never changes once it is stored: that of its oldest queue.
@@ -93,5 +94,5 @@ func (r *Runner) postponeRouting(err error) error {
 	if r.cfg.Conn.IsConnected() {
 		r.logLimiter.Do(func() { logging.Retry(r.log, err).Msg("events cannot be copied to webhook queues, trying again") })
 	}
-	return mesh.Postpone(time.Second, sibling.Fault{Err: err})
+	return mesh.Postpone(time.Second, invoke.Fault{Err: err})
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -43,7 +43,7 @@ type Runner struct {
 	client     *webhook.Client // the HTTP client that all queues share
 	queues     *hookqueue.Runner
 	writer     *hookqueue.Writer
-	budget     *sibling.Budget // limits the memory of all owners together
+	budget     *consume.Budget // limits the memory of all owners together
 	logLimiter rate.Sometimes  // rate-limits errors that would be logged for every event
 
 	converted bool // no endpoint awaits the upgrade; only Run uses it
@@ -80,7 +80,7 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	}
 	r := &Runner{
 		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, logLimiter: rate.Sometimes{Interval: time.Minute},
-		budget: &sibling.Budget{Bytes: durableMemory}, running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
+		budget: &consume.Budget{Bytes: durableMemory}, running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
 	}
 	r.queues = hookqueue.NewRunner(m, cfg.Mesh.DrainTimeout, r.handlerOf)
 	r.writer = r.queues.Writer()
@@ -194,7 +194,7 @@ func (r *Runner) refresh(ctx context.Context) error {
 		return err
 	}
 	if !r.converted {
-		left, err := meshaccess.Engine(r.m).Topology.Unconverted(ctx)
+		left, err := engine.Of(r.m).Topology.Unconverted(ctx)
 		if err != nil {
 			return err
 		}
@@ -262,7 +262,7 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 		return nil, err
 	}
 	subs := webhook.Owner(cfg)
-	subs[0] = meshaccess.Private.Within(subs[0], r.budget)
+	subs[0] = engine.Within(subs[0], r.budget)
 	return subs, nil
 }
 
@@ -318,5 +318,5 @@ func (r *Runner) run(ctx context.Context, name string, p subscriptionPlan) error
 		defer r.mu.Unlock()
 		delete(r.running, name)
 	}()
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/testkit/meshtest"
@@ -57,7 +58,7 @@ func (b backlog) awaitHeld(n int) {
 			depths, err := hookqueue.Of(b.m).Depths(b.t.Context(), name)
 			return err == nil && depths.Waiting[name] == n
 		}
-		s, err := b.m.Subscription(b.t.Context(), name)
+		s, err := engine.Of(b.m).Registry.Subscription(b.t.Context(), name)
 		return err == nil && s.Durable != nil && s.Durable.AckPending == n
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/message/bounds"
 )
 
 // A scoped permission, such as outbox:event:skip@mail, covers one subscriber. The scope is part of the name, so

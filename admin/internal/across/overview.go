@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 const viewRelays = "outbox:relay:view"
@@ -107,9 +107,9 @@ func (s *Handlers) recountFailures(all *client.Counts, found parts[client.Overvi
 		all.Skipped += p.body.Counts.Outbox.Skipped
 		counted = append(counted, s.Peers.SourcesOf(p.Outbox.Source)...)
 	}
-	groups, _ := s.Failures.GroupsBeside(mesh.RecordFilter{}, counted)
+	groups, _ := s.Failures.GroupsBeside(meshtype.RecordFilter{}, counted)
 	for _, g := range groups {
-		if g.Status == mesh.RecordSkipped {
+		if g.Status == meshtype.RecordSkipped {
 			all.Skipped += g.Total
 		} else {
 			all.Retrying += g.Retryable

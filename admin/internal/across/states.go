@@ -9,7 +9,7 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/internal/diagnose/subview"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // CountEvents sums up the counts of all outboxes.
@@ -31,7 +31,7 @@ func (s *Handlers) ListServices(ctx context.Context, r peers.Request) (handler.O
 	for i := range list.Items {
 		service := &list.Items[i]
 		for j := range service.Subscriptions {
-			if sub := &service.Subscriptions[j]; sub.Kind == mesh.KindOwner {
+			if sub := &service.Subscriptions[j]; sub.Kind == meshtype.KindOwner {
 				sub.States = states(sub.Name)
 			}
 		}
@@ -51,14 +51,14 @@ func (s *Handlers) WithAllStates(own func(context.Context, handler.In[handler.No
 		all, err := askAll[client.ServiceList](ctx, s, peers.Request{Path: "/services"})
 		states := ownersStates(all)
 		recount := func(sub *client.Subscription) {
-			if sub.Kind == mesh.KindOwner && sub.Exists {
+			if sub.Kind == meshtype.KindOwner && sub.Exists {
 				sub.States = states(sub.Name)
 			}
 		}
 		switch body := out.Body.(type) {
 		case client.Subscription:
 			recount(&body)
-			if body.Kind == mesh.KindOwner {
+			if body.Kind == meshtype.KindOwner {
 				subview.Estimate(&body, backlogFall(all, body.Name))
 			}
 			out.Body = body

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -17,11 +18,11 @@ import (
 const Timeout = 3 * time.Second
 
 // Bucket is the KV bucket mesh-admin.
-type Bucket struct{ mesh.Documents }
+type Bucket struct{ engine.Documents }
 
 // New returns the admin bucket of a mesh.
 func New(m *mesh.Mesh) Bucket {
-	return Bucket{mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
+	return Bucket{engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
 }
 
 // Remove deletes a key. It returns [mesh.ErrConflict] if the key is no longer at the given revision.

@@ -16,13 +16,13 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/saga/command"
 )
 
 // replayStates reads the outcomes of replays from the event and command views, at most once per request.
 type replayStates struct {
-	events, commands func() (map[string]*mesh.Replays, mesh.Freshness)
+	events, commands func() (map[string]*meshtype.Replays, meshtype.Freshness)
 }
 
 func (s *Handlers) replayStates() replayStates {
@@ -39,7 +39,7 @@ func (s *Handlers) outcomeOf(ctx context.Context, doc jobs.Job, states replaySta
 		read = states.commands
 	}
 	jobs, fresh := read()
-	now := cmp.Or(jobs[doc.ID], &mesh.Replays{})
+	now := cmp.Or(jobs[doc.ID], &meshtype.Replays{})
 	pending = now.Pending
 	if viewedAt := s.Mesh.Now().Add(-time.Since(fresh.AsOf)); !doc.Finished() || viewedAt.Before(doc.FinishedAt) {
 		pending += max(doc.Replayed-now.Seen, 0) // the view may not have the records of the latest replays yet

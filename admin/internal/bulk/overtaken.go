@@ -12,9 +12,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/jobs"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -29,11 +30,11 @@ func (s *Handlers) readOrderedOwners(ctx context.Context, jobKind string) (order
 	if jobKind != string(client.ReplayEvents) && jobKind != string(client.ReplayDeadLetters) {
 		return nil, nil
 	}
-	durables, err := s.Mesh.Durables(ctx)
+	durables, err := engine.Of(s.Mesh).Registry.Durables(ctx)
 	owners := orderedOwners{}
 	for _, d := range durables {
 		for _, consumer := range d.Consumers {
-			if d.Kind == mesh.KindOwner && d.Ordered && !flowstate.IsConsumer(consumer) {
+			if d.Kind == meshtype.KindOwner && d.Ordered && !flowstate.IsConsumer(consumer) {
 				owners[consumer] = d.Subscription
 			}
 		}
@@ -42,7 +43,7 @@ func (s *Handlers) readOrderedOwners(ctx context.Context, jobKind string) (order
 }
 
 func isUnanswered(err error) bool {
-	_, is := errors.AsType[*mesh.UnansweredError](err)
+	_, is := errors.AsType[*meshtype.UnansweredError](err)
 	return is
 }
 

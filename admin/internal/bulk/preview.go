@@ -9,7 +9,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -101,7 +102,7 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 		err := jobs.InParallel(len(targets), func(i int) error {
 			t := targets[i]
 			if t.ID == "" {
-				errs[i] = mesh.ErrNoDeadLetter
+				errs[i] = meshtype.ErrNoDeadLetter
 				return nil
 			}
 			if kind.Letter == jobs.OpDiscard {
@@ -115,8 +116,8 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 			if err != nil {
 				return err
 			}
-			rec, _, err := s.Mesh.Record(ctx, t.Subscription, t.ID)
-			if rec != nil && rec.Status != mesh.RecordFailed {
+			rec, _, err := engine.Of(s.Mesh).Ledger.Record(ctx, t.Subscription, t.ID)
+			if rec != nil && rec.Status != meshtype.RecordFailed {
 				errs[i] = &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}
 			}
 			return err

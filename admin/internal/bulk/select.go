@@ -14,6 +14,8 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -74,7 +76,7 @@ func compareSeq(a, b int64) int {
 // selectDead selects the targets of a bulk operation on dead letters, by sequence numbers or by filter.
 func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (jobs.Selection, error) {
 	may, scope := access.MissingForConsumer(ctx), access.ScopeOf(ctx)
-	targetOf := func(d *mesh.DeadLetter) jobs.Target {
+	targetOf := func(d *meshtype.DeadLetter) jobs.Target {
 		t := jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 		if t.Withheld == "" && !s.OwnsFailure(scope, d.Subscription, d.Consumer) {
 			t.Withheld = access.ActorOf(ctx).Permission
@@ -93,7 +95,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 		}
 		by := s.ErrorFilter(ctx, f.Fingerprint, f.Variant, f.ErrorText)
 		by.Source = s.SourceOf(ctx, f.Source)
-		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
+		filter := meshtype.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
 			var latest latestLetters
 			if f.Latest {
@@ -102,7 +104,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 					return err
 				}
 			}
-			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
+			return engine.Of(s.Mesh).DeadLetters.EachDeadLetter(ctx, filter, func(d meshtype.DeadLetter) error {
 				if latest.supersedes(&d) || !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
 					return nil
 				}
@@ -114,8 +116,8 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 	slices.Sort(seqs)
 	targets := make([]jobs.Target, len(seqs))
 	err := jobs.InParallel(len(seqs), func(i int) error {
-		letter, err := s.Mesh.DeadLetter(ctx, uint64(seqs[i]))
-		if errors.Is(err, mesh.ErrNoDeadLetter) {
+		letter, err := engine.Of(s.Mesh).DeadLetters.DeadLetter(ctx, uint64(seqs[i]))
+		if errors.Is(err, meshtype.ErrNoDeadLetter) {
 			targets[i] = jobs.Target{Seq: uint64(seqs[i]), Withheld: may(""), Missing: scope != nil}
 			return nil
 		}
@@ -128,9 +130,9 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 // latestLetters has the sequence of the latest dead letter, by subscription and event id.
 type latestLetters map[[2]string]uint64
 
-func (s *Handlers) findLatest(ctx context.Context, filter mesh.DeadFilter) (latestLetters, error) {
+func (s *Handlers) findLatest(ctx context.Context, filter meshtype.DeadFilter) (latestLetters, error) {
 	latest := latestLetters{}
-	err := s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
+	err := engine.Of(s.Mesh).DeadLetters.EachDeadLetter(ctx, filter, func(d meshtype.DeadLetter) error {
 		if d.ID != "" { // a malformed message has no id
 			latest[[2]string{d.Subscription, d.ID}] = d.Seq
 		}
@@ -141,7 +143,7 @@ func (s *Handlers) findLatest(ctx context.Context, filter mesh.DeadFilter) (late
 
 // supersedes reports whether another letter is the latest of the letter's event. One that has arrived since is left out too,
 // so that no event is selected twice.
-func (l latestLetters) supersedes(d *mesh.DeadLetter) bool {
+func (l latestLetters) supersedes(d *meshtype.DeadLetter) bool {
 	seq, found := l[[2]string{d.Subscription, d.ID}]
 	return found && seq != d.Seq
 }

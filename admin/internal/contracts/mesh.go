@@ -13,14 +13,15 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -69,8 +70,8 @@ type state struct {
 	flowsWithoutShapes map[string]string // by subscription: why it is unknown which replies a flow reads
 	truncated          []string          // the outboxes that listed only some of their types
 
-	subscriptions map[string]*mesh.SubscriptionState // by name, removed ones too
-	owners        map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
+	subscriptions map[string]*meshtype.SubscriptionState // by name, removed ones too
+	owners        map[string]*meshtype.SubscriptionState // by consumer; not the webhook endpoints
 	taps          taps.All
 	documents     map[string]*readers.Document
 	running       map[string][]string // see readers.Running
@@ -87,8 +88,8 @@ type state struct {
 // one deploy behind.
 func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	var (
-		subs       []mesh.SubscriptionState
-		standing   func(*mesh.SubscriptionState) bool
+		subs       []meshtype.SubscriptionState
+		standing   func(*meshtype.SubscriptionState) bool
 		processes  []roster.Process
 		documents  map[string]*readers.Document
 		subscribed []subscribers.Subscriber
@@ -96,9 +97,9 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		traffic    []peers.Answer
 		tapped     taps.All
 	)
-	registry := meshaccess.Engine(d.Mesh).Registry
+	registry := engine.Of(d.Mesh).Registry
 	err := bus.Together(
-		func() (err error) { subs, err = d.Mesh.Subscriptions(ctx); return err },
+		func() (err error) { subs, err = engine.Of(d.Mesh).Registry.Subscriptions(ctx); return err },
 		func() (err error) { standing, err = registry.Standing(ctx); return err },
 		func() (err error) { processes, err = registry.Processes(ctx); return err },
 		func() (err error) { documents, err = readers.All(ctx, registry.Checkpoints.Bucket); return err },
@@ -123,7 +124,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		readers: map[string][]reader{}, anyType: map[string][]reader{}, writers: map[string][]writer{},
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
 		hasSubscription: map[string]bool{endpoints.TopicsConsumer: true}, flowsWithoutShapes: map[string]string{},
-		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents, taps: tapped,
+		subscriptions: map[string]*meshtype.SubscriptionState{}, owners: map[string]*meshtype.SubscriptionState{}, documents: documents, taps: tapped,
 		subscribed: map[route]bool{}, stored: map[string]bool{}, resettable: map[string]bool{},
 		publishedAt: map[string]time.Time{}, writtenAt: map[route]time.Time{},
 	}
@@ -202,7 +203,7 @@ func (s *state) addTap(consumer string) {
 // declared returns the name that readers have for a consumer. Those of a tap name its source.
 func (s *state) declared(consumer string) string { return cmp.Or(s.taps[consumer].Source, consumer) }
 
-func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v readers.Version, running bool) {
+func (s *state) addVersion(sub *meshtype.SubscriptionState, doc *readers.Document, v readers.Version, running bool) {
 	if v.NoRoom {
 		s.addUnknown(sub, reasonNoRoom, running)
 	}
@@ -233,7 +234,7 @@ func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v
 }
 
 // addMoved adds the consumers that an operator has moved to the subscription, and that none of its versions handles yet.
-func (s *state) addMoved(sub *mesh.SubscriptionState, versions []readers.Version, infos []roster.SubscriptionInfo) {
+func (s *state) addMoved(sub *meshtype.SubscriptionState, versions []readers.Version, infos []roster.SubscriptionInfo) {
 	for _, consumer := range sub.Consumers {
 		stored := slices.ContainsFunc(versions, func(v readers.Version) bool {
 			return v.NoRoom || slices.ContainsFunc(v.Readers, func(r readers.Reader) bool { return r.Consumer == s.declared(consumer) })
@@ -267,7 +268,7 @@ func (s *state) shape(doc *readers.Document, hash string) shape.Shape {
 }
 
 // addProcess adds the handlers of a process whose shapes are not stored.
-func (s *state) addProcess(sub *mesh.SubscriptionState, info roster.SubscriptionInfo) {
+func (s *state) addProcess(sub *meshtype.SubscriptionState, info roster.SubscriptionInfo) {
 	for _, consumer := range sub.Consumers {
 		for _, eventType := range info.Routes[consumer] {
 			s.add(s.unknownReader(sub, consumer, eventType, reasonNotStored, true))
@@ -275,13 +276,13 @@ func (s *state) addProcess(sub *mesh.SubscriptionState, info roster.Subscription
 	}
 }
 
-func (s *state) addUnknown(sub *mesh.SubscriptionState, reason string, running bool) {
+func (s *state) addUnknown(sub *meshtype.SubscriptionState, reason string, running bool) {
 	for _, consumer := range sub.Consumers {
 		s.add(s.unknownReader(sub, consumer, mesh.AnyType, reason, running))
 	}
 }
 
-func (s *state) unknownReader(sub *mesh.SubscriptionState, consumer, eventType, reason string, running bool) reader {
+func (s *state) unknownReader(sub *meshtype.SubscriptionState, consumer, eventType, reason string, running bool) reader {
 	return reader{running: running, Reader: shape.Reader{
 		Type: eventType, Consumer: s.declared(consumer), Subscription: sub.Name, Tap: s.declared(consumer) != consumer, Unknown: reason,
 	}}

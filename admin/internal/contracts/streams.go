@@ -14,10 +14,10 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
-	"jetmesh/mesh/event"
 )
 
 var errHiddenUnknown = errors.New("it is unknown which fields their outbox hides")
@@ -31,7 +31,7 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 	}
 	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)*3/4)
 	defer cancel()
-	dead, err := c.Mesh.DeadLetterDepths(ctx)
+	dead, err := engine.Of(c.Mesh).DeadLetters.DeadLetterDepths(ctx)
 	names := c.Mesh.Names
 	hidden := sync.OnceValue(func() redact.Lists { return c.HiddenByOutbox(ctx) })
 	var leftOut error
@@ -42,7 +42,7 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 				return
 			}
 			err = streamread.Source{JS: c.Mesh.JetStream(), Stream: stream, Subject: subject}.Between(ctx, from, 0, func(m *streamread.Message) bool {
-				e, invalid := event.ParseMessage(m.Header, m.Data)
+				e, invalid := mesh.ParseMessage(m.Header, m.Data)
 				if hasRow := uuid.Validate(e.Source) == nil; invalid != nil || e.ContentType == mesh.ErasedContentType || hasRow {
 					return ts.admit(m.Data)
 				}

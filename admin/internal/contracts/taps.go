@@ -5,9 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 )
@@ -18,7 +19,7 @@ import (
 // deployedTaps has the mesh's taps, and the durables that may own their consumers.
 type deployedTaps struct {
 	all      taps.All
-	durables map[string]mesh.Durable // by subscription
+	durables map[string]meshtype.Durable // by subscription
 }
 
 // readTaps asks NATS only if a reader is a tap's.
@@ -26,11 +27,11 @@ func (h *Handlers) readTaps(ctx context.Context, ts *trials) (d deployedTaps, er
 	if !slices.ContainsFunc(ts.all, func(t *trial) bool { return t.reader.Tap }) {
 		return d, nil
 	}
-	if d.all, err = meshaccess.Engine(h.Mesh).Registry.Taps(ctx); err != nil {
+	if d.all, err = engine.Of(h.Mesh).Registry.Taps(ctx); err != nil {
 		return d, err
 	}
-	durables, err := h.Mesh.Durables(ctx)
-	d.durables = map[string]mesh.Durable{}
+	durables, err := engine.Of(h.Mesh).Registry.Durables(ctx)
+	d.durables = map[string]meshtype.Durable{}
 	for _, durable := range durables {
 		d.durables[durable.Subscription] = durable
 	}

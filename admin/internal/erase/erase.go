@@ -17,13 +17,14 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -85,7 +86,7 @@ type erasure struct {
 
 	outbox    bucket.OutboxID
 	listed    map[string]bool // the source ids of the mesh's outboxes
-	durables  []mesh.Durable
+	durables  []meshtype.Durable
 	endpoints map[string]*endpoints.Endpoint // by subscription
 	// These maps are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and
 	// executors that may have kept their data, and waitingFor whatever keeps them unfinished.
@@ -131,7 +132,7 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
 	}
-	if err := outboxaccess.Private.RefuseReplaced(ctx, x.operator()); err != nil {
+	if err := x.operator().RefuseReplaced(ctx); err != nil {
 		return report, err
 	}
 	if x.listed, err = x.listedSources(ctx); err != nil {
@@ -140,7 +141,7 @@ func (e Request) EraseUpTo(ctx context.Context, aggregateType, aggregateID strin
 	if err := x.refuseOtherMesh(ctx); err != nil {
 		return report, err
 	}
-	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
+	if x.durables, err = engine.Of(e.Mesh).Registry.Durables(ctx); err != nil {
 		return report, err
 	}
 	if x.endpoints, err = x.readEndpoints(ctx); err != nil {
@@ -333,7 +334,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	}
 	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
-			_, err = x.operator().Skip(sibling.ClearingAway(ctx), id, outbox.Action{By: x.By})
+			_, err = x.operator().Skip(flowstate.ClearingAway(ctx), id, outbox.Action{By: x.By})
 		}
 		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError means that the event has settled since the search
 			return err

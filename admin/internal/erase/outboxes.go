@@ -7,15 +7,15 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 )
 
 // listedSources returns the ids of the outboxes that have had a relay or an admin server, and are not retired.
 func (x *erasure) listedSources(ctx context.Context) (map[string]bool, error) {
-	readers, err := meshaccess.Engine(x.Mesh).Registry.OutcomeReaders(ctx)
+	readers, err := engine.Of(x.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("admin: list the outboxes: %w", err)
 	}

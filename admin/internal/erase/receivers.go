@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
@@ -15,7 +16,7 @@ import (
 // readEndpoints returns the webhook endpoints by the names of their subscriptions. It reads them only if a durable
 // belongs to an endpoint or routes events to some.
 func (x *erasure) readEndpoints(ctx context.Context) (map[string]*endpoints.Endpoint, error) {
-	if !slices.ContainsFunc(x.durables, func(d mesh.Durable) bool { return hookstream.IsWebhooks(d.Subscription) }) {
+	if !slices.ContainsFunc(x.durables, func(d meshtype.Durable) bool { return hookstream.IsWebhooks(d.Subscription) }) {
 		return nil, nil
 	}
 	list, err := endpoints.NewRegistry(x.Mesh).Current(ctx)

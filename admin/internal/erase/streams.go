@@ -12,13 +12,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/internal/idempotency"
-	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -113,7 +113,7 @@ func (x *erasure) sentNotifications(ctx context.Context) ([]func() error, error)
 
 // pendingNotifications finds error texts in the notifications and alerts that have not been sent yet.
 func (x *erasure) pendingNotifications(ctx context.Context) (steps []func() error, err error) {
-	return notifyaccess.Private.ErasureSteps(ctx, x.Mesh, x.aggregateType, x.aggregateID, x.outbox.All(), x.covers)
+	return notify.ErasureSteps(ctx, x.Mesh, x.aggregateType, x.aggregateID, x.outbox.All(), x.covers)
 }
 
 func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
@@ -132,7 +132,7 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 			x.addUnfinished(id, "executor "+c.Consumer)
 			x.noteStored(id, c.CreatedAt)
 		}
-		for source := range strings.FieldsSeq(c.Headers[sibling.CommandOutboxes]) { // their rows have the payload too
+		for source := range strings.FieldsSeq(c.Headers[wire.CommandOutboxes]) { // their rows have the payload too
 			if x.spares(source) {
 				x.otherOutboxes[source] = true
 			}
@@ -151,7 +151,7 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 		}
 	}
 	return x.scan(ctx, streamread.Source{Stream: kv.Stream(x.Mesh.Names.FailuresBucket()), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
-		var r mesh.Record
+		var r meshtype.Record
 		if json.Unmarshal(msg.Data, &r) != nil || !x.belongsToAggregate(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
 			return nil
 		}
@@ -166,7 +166,7 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 	})
 }
 
-func eraseTexts(r *mesh.Record) (had bool) {
+func eraseTexts(r *meshtype.Record) (had bool) {
 	had = r.ErrorMessage+r.Reason+r.WaitReason+r.OnExhausted.Message != ""
 	r.WaitReason = ""
 	r.OnExhausted.Message = ""
@@ -183,22 +183,22 @@ func eraseTexts(r *mesh.Record) (had bool) {
 // because a webhook endpoint has no row that could be skipped.
 func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) error {
 	for range 10 {
-		r, revision, err := x.Mesh.Record(ctx, subscription, id)
+		r, revision, err := engine.Of(x.Mesh).Ledger.Record(ctx, subscription, id)
 		if r == nil {
 			return err
 		}
 		eraseTexts(r)
 		if r.Closed() {
 			data, _ := json.Marshal(r) // cannot fail: r was just decoded from JSON
-			_, err = mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.FailuresBucket()}.Put(ctx, subscription+"."+id, data, revision, 0)
+			_, err = engine.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.FailuresBucket()}.Put(ctx, subscription+"."+id, data, revision, 0)
 		} else {
 			r.Generation++
-			r.Status = mesh.RecordSkipped
+			r.Status = meshtype.RecordSkipped
 			r.Exhausted = false
 			r.NextRetryAt = time.Time{}
 			r.DecidedBy = x.By
 			r.UpdatedAt = x.Mesh.Now()
-			err = meshaccess.Engine(x.Mesh).Ledger.Decide(ctx, r, revision)
+			err = engine.Of(x.Mesh).Ledger.Decide(ctx, r, revision)
 		}
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err
@@ -224,7 +224,7 @@ func (x *erasure) responseHasAggregate(a *idempotency.Response) bool {
 // storedResponses finds the responses that are stored for Idempotency-Keys. Only their bodies are erased, so a repeated
 // request still does not run twice.
 func (x *erasure) storedResponses(ctx context.Context) ([]func() error, error) {
-	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
+	b := engine.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
 	return x.scan(ctx, streamread.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var a idempotency.Response
 		if json.Unmarshal(msg.Data, &a) != nil || !x.containsID(a.Body) && !x.responseHasAggregate(&a) {

@@ -8,7 +8,6 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -23,7 +22,7 @@ func (s *Handlers) requests(ctx context.Context, flows ...flowstore.Row) (reques
 			like = append(like, e)
 		}
 	}
-	rows, err := outboxaccess.Private.FlowRequests(ctx, s.Schema, s.DB, like)
+	rows, err := s.Schema.FlowRequests(ctx, s.DB, like)
 	sent := requests{}
 	for i := range rows {
 		sent[rows[i].Headers[flowstate.HeaderKey]] = &rows[i]

@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -29,10 +29,10 @@ type Deps struct {
 	Mesh          *mesh.Mesh
 	Operator      outbox.Operator
 	Sagas         saga.Operator
-	Failures      *mesh.View
+	Failures      *view.View
 	Commands      command.Commands
 	CommandView   *command.View
-	CommandKeeper sibling.CommandKeeper // may be nil
+	CommandKeeper *command.Keeper // may be nil
 	Jobs          *jobs.Runner
 	Notifier      *notify.Notifier
 	Audit         *audit.Log

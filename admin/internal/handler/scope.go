@@ -6,15 +6,16 @@ import (
 	"slices"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
 // OwnsFailure reports whether a failure record or dead letter is in a scope. Those of webhook endpoints never are,
 // because an endpoint may be another team's.
 func (s *Deps) OwnsFailure(scope access.Scope, subscription, consumer string) bool {
-	letter := mesh.DeadLetter{Subscription: subscription, Event: mesh.Event{Consumer: consumer}}
+	letter := meshtype.DeadLetter{Subscription: subscription, Event: mesh.Event{Consumer: consumer}}
 	return s.Failures.Matches(&letter, view.ErrorFilter{OwnersOf: scope})
 }
 
@@ -34,11 +35,11 @@ func (s *Deps) CheckSubscription(ctx context.Context, name string) error {
 	if access.ScopeOf(ctx) == nil {
 		return nil
 	}
-	state, err := meshaccess.Engine(s.Mesh).Registry.Destination(ctx, name)
+	state, err := engine.Of(s.Mesh).Registry.Destination(ctx, name)
 	switch {
 	case err != nil:
 		return err
-	case state.Kind != mesh.KindOwner:
+	case state.Kind != meshtype.KindOwner:
 		return access.OutOfScope(ctx)
 	}
 	return access.CheckScope(ctx, state.Consumers...)
@@ -50,13 +51,13 @@ func (s *Deps) CheckDeadFilter(ctx context.Context, subscription, consumer strin
 	if err != nil || scope == nil || subscription == "" {
 		return err
 	}
-	state, err := meshaccess.Engine(s.Mesh).Registry.Destination(ctx, subscription)
+	state, err := engine.Of(s.Mesh).Registry.Destination(ctx, subscription)
 	switch {
 	case errors.Is(err, mesh.ErrNoSubscription):
 		return nil
 	case err != nil:
 		return err
-	case state.Kind != mesh.KindOwner:
+	case state.Kind != meshtype.KindOwner:
 		return access.OutOfScope(ctx)
 	case consumer != "", slices.ContainsFunc(state.Consumers, func(name string) bool { return slices.Contains(*scope, name) }):
 		return nil

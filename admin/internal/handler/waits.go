@@ -4,13 +4,12 @@ import (
 	"context"
 
 	"jetmesh/internal/eventstate"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/outbox"
 )
 
 // Waits returns why rows wait for another run, by their seq.
 func (d *Deps) Waits(ctx context.Context, seqs []int64) (map[int64]eventstate.StoredWait, error) {
-	return outboxaccess.Private.Waits(ctx, d.Schema, d.DB, seqs)
+	return d.Schema.Waits(ctx, d.DB, seqs)
 }
 
 // Unsettled returns the seqs of the rows that may run again.

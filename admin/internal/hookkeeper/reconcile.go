@@ -12,9 +12,10 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -54,7 +55,7 @@ func (k *Keeper) Reconcile(ctx context.Context) error {
 	if err := k.deps.Endpoints.InheritTypes(ctx, k.receivedTypes); err != nil && ctx.Err() == nil {
 		k.log.Debug().Err(err).Msg("store the types that tenants' webhook endpoints have received")
 	}
-	subs, err := k.deps.Mesh.Subscriptions(ctx)
+	subs, err := engine.Of(k.deps.Mesh).Registry.Subscriptions(ctx)
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (k *Keeper) Reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	declared, err := meshaccess.Engine(k.deps.Mesh).Registry.Taps(ctx)
+	declared, err := engine.Of(k.deps.Mesh).Registry.Taps(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,19 +75,19 @@ func (k *Keeper) Reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	byName, awaitsChoice := map[string]*mesh.SubscriptionState{}, map[string]bool{}
+	byName, awaitsChoice := map[string]*meshtype.SubscriptionState{}, map[string]bool{}
 	for i := range subs {
 		byName[subs[i].Name] = &subs[i]
 	}
 	for _, st := range states {
 		awaitsChoice[st.Subscription] = !st.Unsent.TenantsSince.IsZero() && st.Unsent.ChosenAt.IsZero()
 		if byName[st.Subscription] == nil {
-			byName[st.Subscription] = new(mesh.SubscriptionState)
+			byName[st.Subscription] = new(meshtype.SubscriptionState)
 		}
 	}
 	for _, name := range slices.AppendSeq(k.deps.Failures.Subscriptions(), maps.Keys(queues)) { // a delivery may have left a failure record after its endpoint was removed
 		if byName[name] == nil {
-			byName[name] = new(mesh.SubscriptionState)
+			byName[name] = new(meshtype.SubscriptionState)
 		}
 	}
 	note := func(err error, name string) {
@@ -176,19 +177,19 @@ func (k *Keeper) remove(ctx context.Context, name string, queued bool) error {
 			return err
 		}
 	}
-	s, err := k.deps.Mesh.Subscription(ctx, name)
+	s, err := engine.Of(k.deps.Mesh).Registry.Subscription(ctx, name)
 	if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 		return err
 	}
 	forget := true
-	if s.Kind == mesh.KindOwner && len(s.Consumers) == 1 {
-		owner, err := meshaccess.Engine(k.deps.Mesh).Registry.ClaimedBy(ctx, s.Consumers[0])
+	if s.Kind == meshtype.KindOwner && len(s.Consumers) == 1 {
+		owner, err := engine.Of(k.deps.Mesh).Registry.ClaimedBy(ctx, s.Consumers[0])
 		if err != nil || owner == "" && s.Durable == nil {
 			return err
 		}
 		forget = owner != "" && owner != name
 	}
-	done, err := k.deps.Mesh.EndSubscription(ctx, name, mesh.RemoveOptions{Forget: forget})
+	done, err := engine.Of(k.deps.Mesh).Registry.EndSubscription(ctx, name, meshtype.RemoveOptions{Forget: forget})
 	if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 		return err
 	}

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
@@ -221,7 +222,7 @@ func (r *refill) send(ctx context.Context, row periodRow, needed bool) error {
 		return nil
 	}
 	// An exhausted or discarded event is not sent again, so no successor need follow it.
-	if rec, _, err := r.o.Mesh.Record(ctx, r.queue, row.ID); err != nil || rec != nil && (rec.Exhausted || rec.Status == mesh.RecordSkipped) {
+	if rec, _, err := engine.Of(r.o.Mesh).Ledger.Record(ctx, r.queue, row.ID); err != nil || rec != nil && (rec.Exhausted || rec.Status == meshtype.RecordSkipped) {
 		return err
 	}
 	suffix := wire.GapSuffix(r.gap.Refusals)

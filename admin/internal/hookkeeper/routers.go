@@ -5,16 +5,17 @@ import (
 	"errors"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
 
 // removeRouters removes the routers that no endpoint needs. That fails while a process still runs one, and the next
 // Reconcile tries again. subs and declared must have been read before the endpoints.
-func (k *Keeper) removeRouters(ctx context.Context, list []*endpoints.Endpoint, subs []mesh.SubscriptionState, declared taps.All) (err error) {
+func (k *Keeper) removeRouters(ctx context.Context, list []*endpoints.Endpoint, subs []meshtype.SubscriptionState, declared taps.All) (err error) {
 	routers := map[string]string{} // the subscriptions, by their consumers
 	for own, tap := range declared {
 		if len(tap.Types) > 0 && own == taps.RouterConsumer(tap.Source) {
@@ -52,7 +53,7 @@ func (k *Keeper) removeRouters(ctx context.Context, list []*endpoints.Endpoint, 
 // removeRouter also makes the relays drop the rows that wait for the router's consumer.
 func (k *Keeper) removeRouter(ctx context.Context, own, name string) error {
 	m := k.deps.Mesh
-	bucket, now := meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now().UTC()
+	bucket, now := engine.Of(m).Registry.Checkpoints.Bucket, m.Now().UTC()
 	if own == endpoints.TopicsConsumer {
 		stored, err := subscribers.Open(m.JetStream(), m.Names).Get(ctx, own)
 		if err != nil {
@@ -67,7 +68,7 @@ func (k *Keeper) removeRouter(ctx context.Context, own, name string) error {
 			return err
 		}
 	}
-	err := m.RemoveSubscription(ctx, name, mesh.RemoveOptions{Forget: true})
+	err := engine.Of(m).Registry.RemoveSubscription(ctx, name, meshtype.RemoveOptions{Forget: true})
 	if errors.Is(err, mesh.ErrNoSubscription) {
 		_, err = taps.Remove(ctx, bucket, []string{own}, now)
 	}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/webhook/endpoints"
 )
@@ -88,7 +88,7 @@ func (w *watcher) restoreEndpoints(ctx context.Context, stream hookqueue.StreamS
 	if _, err := w.refillableSources(ctx); err != nil {
 		return err
 	}
-	if err := outboxaccess.Private.RefuseReplaced(ctx, w.deps.Operator); err != nil {
+	if err := w.deps.Operator.RefuseReplaced(ctx); err != nil {
 		return err
 	}
 	restored, err := w.deps.Backup.RestoreWebhooks(ctx)
@@ -156,7 +156,7 @@ func (w *watcher) readRouters(ctx context.Context, list []*endpoints.Endpoint) (
 	}
 	for consumer := range positions {
 		router := endpoints.RouterOf(consumer)
-		d, found, err := m.Durable(ctx, m.Names.OwnerDurable(router))
+		d, found, err := engine.Of(m).Registry.Durable(ctx, m.Names.OwnerDurable(router))
 		if err != nil {
 			return r, nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
@@ -41,7 +42,7 @@ const (
 )
 
 // newFailureTracker returns a tracker that observes the failures in both views. Call it before the views run.
-func newFailureTracker(jobs *Runner, records *mesh.View, commands *command.View) *failureTracker {
+func newFailureTracker(jobs *Runner, records *view.View, commands *command.View) *failureTracker {
 	f := &failureTracker{jobs: jobs, unstored: map[string]map[string]bool{}, lists: map[string]*failureList{}}
 	records.OnFailedAgain = func(job, key string) { f.add(job, key) }
 	commands.OnChange = func(c command.Command) {
@@ -109,7 +110,7 @@ func (j *Runner) FailedAgain(ctx context.Context, doc Job, current []string) []s
 
 // TrackFailures makes the runner record which replayed targets fail again. Call it before the views run, and run the
 // returned function beside them.
-func (j *Runner) TrackFailures(records *mesh.View, commands *command.View) func(context.Context) error {
+func (j *Runner) TrackFailures(records *view.View, commands *command.View) func(context.Context) error {
 	j.failures = newFailureTracker(j, records, commands)
 	return j.failures.run
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -20,8 +22,8 @@ func CheckWanted(e *endpoints.Endpoint, event *mesh.Event) error {
 // CheckLetterWanted is [CheckWanted] for a dead letter. It leaves a letter that is missing, malformed or of no endpoint to
 // the replay.
 func CheckLetterWanted(ctx context.Context, m *mesh.Mesh, seq uint64) error {
-	letter, err := m.DeadLetter(ctx, seq)
-	if errors.Is(err, mesh.ErrNoDeadLetter) {
+	letter, err := engine.Of(m).DeadLetters.DeadLetter(ctx, seq)
+	if errors.Is(err, meshtype.ErrNoDeadLetter) {
 		return nil
 	}
 	id, ofEndpoint := endpoints.IDOf(letter.Subscription)

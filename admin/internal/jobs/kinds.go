@@ -12,8 +12,9 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -119,7 +120,7 @@ func (t Target) PermissionError() error {
 	case t.Withheld == "":
 		return nil
 	case t.Missing && t.Seq > 0:
-		return mesh.ErrNoDeadLetter
+		return meshtype.ErrNoDeadLetter
 	case t.Missing:
 		return outbox.ErrNotFound
 	}
@@ -136,17 +137,17 @@ func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) erro
 		return err
 	}
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
-	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
+	if !errors.Is(err, meshtype.ErrNoDeadLetter) || t.Subscription == "" {
 		return err
 	}
-	rec, _, recErr := j.Bucket.Mesh.Record(ctx, t.Subscription, t.ID)
+	rec, _, recErr := engine.Of(j.Bucket.Mesh).Ledger.Record(ctx, t.Subscription, t.ID)
 	if recErr != nil {
 		return recErr
 	}
 	if rec != nil && rec.DecisionID == a.ID {
 		return nil
 	}
-	if rec != nil && rec.Status == mesh.RecordDispatched { // a sweep has removed the letter
+	if rec != nil && rec.Status == meshtype.RecordDispatched { // a sweep has removed the letter
 		gone := problem.Of(err)
 		gone.CurrentStatus = outbox.StatusDispatched
 		gone.Cause = err
@@ -161,8 +162,8 @@ func (j *Runner) checkNotSkipped(ctx context.Context, t Target) error {
 	if t.Subscription == "" || t.ID == "" { // the letter was missing or malformed
 		return nil
 	}
-	rec, _, err := j.Bucket.Mesh.Record(ctx, t.Subscription, t.ID)
-	if rec != nil && rec.Status == mesh.RecordSkipped {
+	rec, _, err := engine.Of(j.Bucket.Mesh).Ledger.Record(ctx, t.Subscription, t.ID)
+	if rec != nil && rec.Status == meshtype.RecordSkipped {
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}
 	}
 	return err
@@ -171,7 +172,7 @@ func (j *Runner) checkNotSkipped(ctx context.Context, t Target) error {
 // isRefusal reports whether an error rejects the target itself, so that a retry would not help.
 func isRefusal(err error) bool {
 	denied := (*problem.Problem)(nil)
-	return outbox.Refused(err) || command.Refused(err) || errors.Is(err, mesh.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
+	return outbox.Refused(err) || command.Refused(err) || errors.Is(err, meshtype.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
 }
 
 // refusalOf returns why the job has refused a target.

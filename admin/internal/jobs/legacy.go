@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -39,7 +39,7 @@ func (j *Runner) shouldClaimLegacy(ctx context.Context, doc Job, own bucket.Outb
 	if err != nil {
 		return false, err
 	}
-	outboxes, err := meshaccess.Engine(j.Bucket.Mesh).Registry.OutcomeReaders(ctx)
+	outboxes, err := engine.Of(j.Bucket.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/mesh"
@@ -50,11 +51,11 @@ func expect(t *testing.T, f facts, want string) client.MeshMap {
 
 func TestSubscriptionWithoutProcessStaysOnTheMap(t *testing.T) {
 	f := shopWriting("mail", "order.paid", "order.sent")
-	f.snap.Subscriptions = []mesh.SubscriptionState{
-		{Name: "mail", Kind: mesh.KindOwner, Consumers: []string{"mail"}, Durable: &mesh.Durable{}},
-		{Name: "shop-stats", Kind: mesh.KindOwner, Consumers: []string{"shop-stats-on-mail"}, Durable: &mesh.Durable{}},
-		{Name: "shopping", Kind: mesh.KindOwner, Consumers: []string{"lists"}, Durable: &mesh.Durable{}},
-		{Name: "removed", Kind: mesh.KindOwner, Consumers: []string{"mail"}},
+	f.snap.Subscriptions = []meshtype.SubscriptionState{
+		{Name: "mail", Kind: meshtype.KindOwner, Consumers: []string{"mail"}, Durable: &meshtype.Durable{}},
+		{Name: "shop-stats", Kind: meshtype.KindOwner, Consumers: []string{"shop-stats-on-mail"}, Durable: &meshtype.Durable{}},
+		{Name: "shopping", Kind: meshtype.KindOwner, Consumers: []string{"lists"}, Durable: &meshtype.Durable{}},
+		{Name: "removed", Kind: meshtype.KindOwner, Consumers: []string{"mail"}},
 	}
 	f.snap.Taps = taps.All{"shop-stats-on-mail": {Source: "mail", Types: map[string]time.Time{"order.sent": {}}}}
 	expect(t, f, `*: shopping stopped idle=true exhausted=0
@@ -85,7 +86,7 @@ func TestFailuresOfTapsAndRoutersAreShownAtTheirSource(t *testing.T) {
 	f.snap.Endpoints = []client.WebhookEndpoint{{Subscription: "hook_1", Enabled: true, Consumers: []string{"mail"}}}
 	for name, consumer := range map[string]string{"stats": "stats-on-mail", endpoints.RouterOf("mail"): taps.RouterConsumer("mail")} {
 		f.snap.Taps[consumer] = taps.Tap{Source: "mail", Types: map[string]time.Time{mesh.AnyType: {}}}
-		f.snap.Subscriptions = append(f.snap.Subscriptions, mesh.SubscriptionState{Name: name, Kind: mesh.KindOwner, Consumers: []string{consumer}, Durable: &mesh.Durable{}})
+		f.snap.Subscriptions = append(f.snap.Subscriptions, meshtype.SubscriptionState{Name: name, Kind: meshtype.KindOwner, Consumers: []string{consumer}, Durable: &meshtype.Durable{}})
 		f.failures = append(f.failures, snapshot.TypeFailures{Subscription: name, Source: "1", Consumer: consumer, EventType: "order.paid", Exhausted: 1})
 	}
 	m := expect(t, f, `order.paid: webhook endpoints running idle=false exhausted=1

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -59,7 +60,7 @@ func (f *facts) sourceOf(consumer string) string {
 	return cmp.Or(f.snap.Taps[consumer].Source, consumer)
 }
 
-func (f *facts) takerOf(sub *mesh.SubscriptionState, consumer string, processes []*roster.SubscriptionInfo) *taker {
+func (f *facts) takerOf(sub *meshtype.SubscriptionState, consumer string, processes []*roster.SubscriptionInfo) *taker {
 	tap, isTap := f.snap.Taps[consumer]
 	t := &taker{
 		service: cmp.Or(f.services[sub.Name], f.serviceOf(sub.Name)), subscription: sub.Name, kind: client.MapOwner,

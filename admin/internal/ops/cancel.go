@@ -12,11 +12,11 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -82,7 +82,7 @@ func (s *Handlers) cancel(ctx context.Context, run roster.Run, skipped bool) (_ 
 	result := roster.RunsOn // its Timeout has ended the context
 	if !run.PastTimeout {
 		bucket := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket())
-		if result, err = roster.Cancel(ctx, bucket, event.KeyToken(run.Instance), run, asked, min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
+		if result, err = roster.Cancel(ctx, bucket, mesh.KeyToken(run.Instance), run, asked, min(cancelWait, handler.TimeLeft(ctx)*3/4)); err != nil {
 			return handler.Out{}, err
 		}
 	}
@@ -96,7 +96,7 @@ func (s *Handlers) cancel(ctx context.Context, run roster.Run, skipped bool) (_ 
 // redeliveryOf says when the event runs again if its process was dead at the time of the request. It returns nil if
 // NATS does not tell, because the request is stored by then.
 func (s *Handlers) redeliveryOf(ctx context.Context, run roster.Run, asked time.Time) *client.Redelivery {
-	sub, err := meshaccess.Engine(s.Mesh).Registry.Destination(ctx, run.Subscription)
+	sub, err := engine.Of(s.Mesh).Registry.Destination(ctx, run.Subscription)
 	if err != nil || sub.Durable == nil {
 		return nil
 	}

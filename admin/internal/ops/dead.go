@@ -10,8 +10,9 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
@@ -29,7 +30,7 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 	if p.Latest {
 		list = s.Failures.LatestDeadLetters
 	}
-	page, next, err := list(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
+	page, next, err := list(ctx, meshtype.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -44,7 +45,7 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 
 // GetDeadLetter returns one dead letter with its payload.
 func (s *Handlers) GetDeadLetter(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
+	d, err := engine.Of(s.Mesh).DeadLetters.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
 		err = s.CheckFailure(ctx, d.Subscription, d.Consumer)
 	}
@@ -83,20 +84,20 @@ func (s *Handlers) checkLetterPermission(ctx context.Context, seq int64) error {
 	if access.CheckConsumer(ctx, command.BridgeConsumer) == nil {
 		return nil
 	}
-	d, err := s.Mesh.DeadLetter(ctx, uint64(seq))
+	d, err := engine.Of(s.Mesh).DeadLetters.DeadLetter(ctx, uint64(seq))
 	if err != nil {
 		return err
 	}
 	return s.checkLetter(ctx, &d)
 }
 
-func (s *Handlers) checkLetter(ctx context.Context, d *mesh.DeadLetter) error {
+func (s *Handlers) checkLetter(ctx context.Context, d *meshtype.DeadLetter) error {
 	return cmp.Or(access.CheckConsumer(ctx, d.Consumer), s.CheckFailure(ctx, d.Subscription, d.Consumer))
 }
 
 // DiscardDeadLetter deletes a dead letter. A subscriber's event stays failed, and a webhook endpoint's counts as skipped.
 func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.DiscardDeadLetterParams, client.Action]) (handler.Out, error) {
-	d, err := s.Mesh.DeadLetter(ctx, uint64(r.Seq))
+	d, err := engine.Of(s.Mesh).DeadLetters.DeadLetter(ctx, uint64(r.Seq))
 	if err == nil {
 		err = s.checkLetter(ctx, &d)
 	}
@@ -109,7 +110,7 @@ func (s *Handlers) DiscardDeadLetter(ctx context.Context, r handler.In[client.Di
 	return handler.Out{Body: deadLetterOf(&d, s.HiddenByOutbox(ctx))}, nil
 }
 
-func deadLetterOf(d *mesh.DeadLetter, hidden redact.Lists) client.DeadLetter {
+func deadLetterOf(d *meshtype.DeadLetter, hidden redact.Lists) client.DeadLetter {
 	message, _ := render.SplitStack(d.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	to := client.DeadLetter{
 		Seq: int64(d.Seq), EventId: d.ID, Subscription: d.Subscription, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType,

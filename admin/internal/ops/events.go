@@ -12,7 +12,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
@@ -168,7 +169,7 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 			return rec != nil && rec.Subscription == name || s.OwnsFailure(scope, name, row.Consumer)
 		}
 		d.Records = slices.DeleteFunc(d.Records, func(r client.FailureRecord) bool { return !isOwners(r.Subscription) })
-		dead = slices.DeleteFunc(dead, func(l mesh.DeadLetter) bool { return !isOwners(l.Subscription) })
+		dead = slices.DeleteFunc(dead, func(l meshtype.DeadLetter) bool { return !isOwners(l.Subscription) })
 	}
 	d.Incomplete = incomplete
 	if err != nil || incomplete != nil && s.Failures.Freshness().Stale {
@@ -185,7 +186,7 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 
 // failureRecords returns an event's failure records: the owner's, which the caller has just read, and the other
 // subscriptions' from the view.
-func (s *Handlers) failureRecords(id string, owner *mesh.Record) []client.FailureRecord {
+func (s *Handlers) failureRecords(id string, owner *meshtype.Record) []client.FailureRecord {
 	known, _ := s.Failures.Of(id)
 	var list []client.FailureRecord
 	if owner != nil {
@@ -290,7 +291,7 @@ func EventDetailOf(e client.Event, r *outbox.Row) client.EventDetail {
 		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event), OriginalId: handler.OriginalID(&r.Event),
 		State: e.State, Running: e.Running, WaitReason: e.WaitReason, Tenant: e.Tenant, WrittenAt: e.WrittenAt,
 	}
-	if r.Headers[sibling.CommandCopy] == "" { // any outbox may hold the copy, and only the command's page hides the fields of all
+	if r.Headers[wire.CommandCopy] == "" { // any outbox may hold the copy, and only the command's page hides the fields of all
 		d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
 	}
 	return d

@@ -12,9 +12,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
-	"jetmesh/mesh"
-	"jetmesh/mesh/meshtype"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )
@@ -41,7 +40,7 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 	for i := range rows {
 		groups[i] = GroupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.searchRecordGroups(ctx, mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true},
+	records, freshness := s.searchRecordGroups(ctx, meshtype.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, OwnersOnly: true},
 		view.ErrorFilter{OwnersOf: access.ScopeOf(ctx)}, own)
 	groups = append(groups, records...)
 	order := func(a, b client.FailureGroup) int {
@@ -94,7 +93,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 	for i := range rows {
 		answer.Groups[i] = GroupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.searchRecordGroups(ctx, mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
+	records, freshness := s.searchRecordGroups(ctx, meshtype.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
 		s.ErrorFilter(ctx, nil, nil, p.ErrorText), own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
@@ -126,11 +125,11 @@ func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 
 // RecordGroups groups the failures that have no row in this outbox. Until the failure records have been loaded, it
 // returns no groups and an incomplete Freshness.
-func (s *Handlers) RecordGroups(ctx context.Context, f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *Handlers) RecordGroups(ctx context.Context, f meshtype.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	return s.searchRecordGroups(ctx, f, view.ErrorFilter{}, own)
 }
 
-func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+func (s *Handlers) searchRecordGroups(ctx context.Context, f meshtype.RecordFilter, by view.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
 	freshness, err := render.Freshness(fresh, "failure records")
 	if err != nil {
@@ -153,7 +152,7 @@ func (s *Handlers) searchRecordGroups(ctx context.Context, f mesh.RecordFilter, 
 			Planned: g.Planned, Source: g.Source, ConsoleUrl: consoles[g.Source],
 		}, g.Variants(), g.VariantCount)
 		hidden().Of(g.Source).Hide(&groups[i])
-		if g.Status == mesh.RecordFailed {
+		if g.Status == meshtype.RecordFailed {
 			groups[i].Exhausted = g.Total - g.Retryable
 		}
 		if !g.NextRetryAt.IsZero() {
@@ -211,7 +210,7 @@ func withVariants(g client.FailureGroup, variants []meshtype.FailureVariant, cou
 	for i, v := range variants {
 		message, _ := render.SplitStack(v.Error)
 		to := client.FailureVariant{Key: v.Key, Total: v.Total, Retryable: v.Retryable, SampleId: v.Sample, SampleError: message}
-		if g.Status == mesh.RecordFailed {
+		if g.Status == meshtype.RecordFailed {
 			to.Exhausted = v.Total - v.Retryable
 		}
 		list = append(list, to)

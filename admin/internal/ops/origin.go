@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/errorgroup"
-	"jetmesh/mesh"
 )
 
 // GetFailureOrigin says whether failures like an event's come from one process or build.
@@ -57,13 +57,13 @@ func (s *Handlers) sampleRows(ctx context.Context, id string) (subview.FailureSa
 
 func (s *Handlers) sampleRecords(subscription, id string) (subview.FailureSample, error) {
 	known, _ := s.Failures.Of(id)
-	i := slices.IndexFunc(known, func(r mesh.Record) bool { return r.Subscription == subscription })
+	i := slices.IndexFunc(known, func(r meshtype.Record) bool { return r.Subscription == subscription })
 	if i < 0 {
 		return subview.FailureSample{}, problem.New(404, problem.CodeNotFound, "the event has no failure at this subscriber")
 	}
 	like, pattern := &known[i], errorgroup.Pattern(known[i].ErrorMessage)
 	sample := subview.FailureSample{Subscription: subscription, Consumer: like.Consumer, EventType: like.EventType}
-	records, _, _, err := s.Failures.List(mesh.RecordFilter{Subscription: subscription, Consumer: like.Consumer, EventType: like.EventType}, subview.MaxSampledFailures, "")
+	records, _, _, err := s.Failures.List(meshtype.RecordFilter{Subscription: subscription, Consumer: like.Consumer, EventType: like.EventType}, subview.MaxSampledFailures, "")
 	for i := range records {
 		for _, a := range records[i].Attempts {
 			if a.ErrorCode == like.ErrorCode && a.Instance != "" && errorgroup.Pattern(a.ErrorMessage) == pattern {

@@ -10,7 +10,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/upkeep"
@@ -42,7 +41,7 @@ func (s *Handlers) RetireOutbox(ctx context.Context, r handler.In[handler.None, 
 	case err != nil && !errors.Is(err, upkeep.ErrNoOutbox):
 		return handler.Out{}, err
 	}
-	if err := notifyaccess.Private.ForgetOutbox(ctx, s.Notifier, o.Source); err != nil {
+	if err := s.Notifier.ForgetOutbox(ctx, o.Source); err != nil {
 		return handler.Out{}, err
 	}
 	if err := s.Peers.Forget(ctx, o.Source); err != nil {

@@ -7,14 +7,15 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // Owns reports whether a scope has a subscription with all its consumers. No scope has a webhook endpoint's queue.
-func Owns(scope access.Scope, sub *mesh.SubscriptionState) bool {
-	return scope == nil || sub.Kind == mesh.KindOwner && scope.Covers(sub.Consumers...)
+func Owns(scope access.Scope, sub *meshtype.SubscriptionState) bool {
+	return scope == nil || sub.Kind == meshtype.KindOwner && scope.Covers(sub.Consumers...)
 }
 
 // outline returns what a team sees of another's subscription: name, state and counts. It lists the fields that stay, so

@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // ListServices groups the subscriptions and processes of the snapshot by service.
@@ -82,7 +82,7 @@ func SumStates(service *client.Service) {
 	service.States = &client.EventCounts{Listed: true}
 	service.TapStates = &client.EventCounts{}
 	for _, sub := range service.Subscriptions {
-		if sub.Kind == mesh.KindOwner {
+		if sub.Kind == meshtype.KindOwner {
 			subview.AddStates(service.States, sub.States)
 		} else {
 			subview.AddStates(service.TapStates, sub.States)

@@ -14,11 +14,11 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 )
 
 // maxBlockedInList bounds the blocked aggregates of each subscription in a list.
@@ -26,7 +26,7 @@ const maxBlockedInList = 100
 
 // ListSubscriptions returns all subscriptions with their counts.
 func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	list, err := s.Mesh.Subscriptions(ctx)
+	list, err := engine.Of(s.Mesh).Registry.Subscriptions(ctx)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -53,7 +53,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 	}
 	s.nameEndpoints(ctx, answer.Items)
 	for i, sub := range answer.Items {
-		if sub.Kind == mesh.KindOwner && sub.Withheld == "" {
+		if sub.Kind == meshtype.KindOwner && sub.Withheld == "" {
 			answer.Items[i].AwaitsEmptying = s.Snapshots.Peek().Topics.Mesh.AwaitingEmptying(sub.Consumers)
 		}
 	}
@@ -62,7 +62,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 
 // GetSubscription returns one subscription with its blocked aggregates and hung handlers.
 func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	state, err := meshaccess.Engine(s.Mesh).Registry.Destination(ctx, r.Name)
+	state, err := engine.Of(s.Mesh).Registry.Destination(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -79,18 +79,18 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	t, facts := s.currentFacts(ctx, processes)
 	blocked := t.Blocked[sub.Name]
 	if state.Durable != nil && state.Durable.Ordered {
-		if blocked, err = s.Mesh.Blocked(ctx, sub.Name); err != nil {
+		if blocked, err = engine.Of(s.Mesh).Ledger.Blocked(ctx, sub.Name); err != nil {
 			return handler.Out{}, err
 		}
 	}
-	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
+	t.Blocked = map[string][]meshtype.BlockedKey{sub.Name: blocked}
 	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 	sub.Counts.Incomplete = sub.Counts.Incomplete || state.Queue != nil && queues == nil
 	from := subview.Sources{Mesh: s.Mesh, DB: s.DB, Schema: s.Schema}
 	if err := from.AddDetails(ctx, &sub, &state, blocked, processes); err != nil {
 		return handler.Out{}, err
 	}
-	rebuilds, err := meshaccess.Engine(s.Mesh).Registry.WaitingRebuilds(ctx, &state)
+	rebuilds, err := engine.Of(s.Mesh).Registry.WaitingRebuilds(ctx, &state)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -110,7 +110,7 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 }
 
 // addActivity adds a subscription's health, service, states and running handlers. It needs the subscription's Counts.
-func addActivity(sub *client.Subscription, state *mesh.SubscriptionState, t *snapshot.Tally, facts *subhealth.Facts) {
+func addActivity(sub *client.Subscription, state *meshtype.SubscriptionState, t *snapshot.Tally, facts *subhealth.Facts) {
 	sub.Health = snapshot.ToAPI(facts.Of(state))
 	sub.Service = facts.ServiceOf(state)
 	sub.States = t.States(state, *sub.Counts)
@@ -136,7 +136,7 @@ func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.Pa
 	if err := s.CheckSubscription(ctx, r.Name); err != nil {
 		return handler.Out{}, err
 	}
-	state, err := meshaccess.Engine(s.Mesh).Registry.PauseSubscription(ctx, r.Name, r.Body.Until, access.ActorOf(ctx).Name)
+	state, err := engine.Of(s.Mesh).Registry.PauseSubscription(ctx, r.Name, r.Body.Until, access.ActorOf(ctx).Name)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -149,7 +149,7 @@ func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.R
 	if err := s.CheckSubscription(ctx, r.Name); err != nil {
 		return handler.Out{}, err
 	}
-	registry := meshaccess.Engine(s.Mesh).Registry
+	registry := engine.Of(s.Mesh).Registry
 	state, err := registry.Destination(ctx, r.Name)
 	if err != nil {
 		return handler.Out{}, err

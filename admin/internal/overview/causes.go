@@ -13,9 +13,9 @@ import (
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -29,7 +29,7 @@ func (s *Handlers) eventCauses(ctx context.Context, o *draft, snap *snapshot.Sna
 	o.add(lostRowCauses(snap.LostRows)...)
 	o.add(rewindCauses(snap, facts)...)
 	topicCauses(o, snap)
-	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(ctx, mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
+	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(ctx, meshtype.RecordFilter{Status: meshtype.RecordFailed}, snap.OwnSources)
 	away := map[string]bool{}
 	for i := range snap.Endpoints {
 		if e := &snap.Endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
@@ -39,7 +40,7 @@ func (h *handledMeter) follow(ctx context.Context, m *mesh.Mesh, f streamread.Fo
 		defer h.mu.Unlock()
 		h.current = true
 	}
-	records := bucket.Bucket{Documents: mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}}
+	records := bucket.Bucket{Documents: engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}}
 	records.Follow(ctx, floors.Process.Key("*"), h.note, f)
 }
 

@@ -10,6 +10,8 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -26,7 +28,7 @@ func newRateHandlers(t *testing.T, env *meshtest.Env) *Handlers {
 	}
 	d := &handler.Deps{
 		DB: env.Pool, Schema: outbox.DefaultSchema, Outbox: bucket.NewOwnOutbox(env.Pool, outbox.DefaultSchema),
-		Mesh: m, Failures: mesh.NewView(m), Bucket: bucket.New(m),
+		Mesh: m, Failures: engine.NewView(m), Bucket: bucket.New(m),
 	}
 	return &Handlers{Deps: d, rates: newRates(d, env.Log)}
 }
@@ -55,8 +57,8 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	for i, handled := range []int64{100, 160, 160} {
 		report(t, r.handled, begin, time.Hour, roster.SubscriptionInfo{Name: "mail", Handled: handled}, roster.SubscriptionInfo{Name: "search", Handled: int64(i)})
 		seen := snapshotAt(t, s, begin.Add(time.Duration(i)*time.Minute))
-		seen.Subscriptions = []mesh.SubscriptionState{
-			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search"}}, {Name: "removed"},
+		seen.Subscriptions = []meshtype.SubscriptionState{
+			{Name: "mail", Durable: &meshtype.Durable{Subscription: "mail", Pending: 3}}, {Name: "search", Durable: &meshtype.Durable{Subscription: "search"}}, {Name: "removed"},
 		}
 		r.record(t.Context(), seen)
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))

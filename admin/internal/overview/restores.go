@@ -10,8 +10,8 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 )
 
 // OutboxRestored is the errorCode of a cause about an outbox that has lost commits.
@@ -33,8 +33,8 @@ func rewindCauses(snap *snapshot.Snapshot, facts *subhealth.Facts) (causes []cau
 }
 
 // lostRowCauses returns the causes for dead letters without a row. Their code is that of [overdueCauses].
-func lostRowCauses(letters []mesh.DeadLetter) (causes []cause) {
-	lost, dropped := map[string][]mesh.DeadLetter{}, map[string][]mesh.DeadLetter{}
+func lostRowCauses(letters []meshtype.DeadLetter) (causes []cause) {
+	lost, dropped := map[string][]meshtype.DeadLetter{}, map[string][]meshtype.DeadLetter{}
 	for _, d := range letters {
 		if d.ErrorCode == action.CodeClash {
 			dropped[d.Subscription] = append(dropped[d.Subscription], d)
@@ -46,7 +46,7 @@ func lostRowCauses(letters []mesh.DeadLetter) (causes []cause) {
 	if len(letters) == snapshot.MaxLostRows {
 		atLeast = "at least "
 	}
-	add := func(bySubscription map[string][]mesh.DeadLetter, code, text, noun, remedy string) {
+	add := func(bySubscription map[string][]meshtype.DeadLetter, code, text, noun, remedy string) {
 		for _, name := range slices.Sorted(maps.Keys(bySubscription)) {
 			list := bySubscription[name]
 			causes = append(causes, codedCause(client.Cause{

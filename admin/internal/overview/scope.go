@@ -10,7 +10,7 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // withOwnSubscriptions returns a snapshot that has only the subscriptions of a scope.
@@ -19,7 +19,7 @@ func withOwnSubscriptions(snap *snapshot.Snapshot, scope access.Scope) *snapshot
 		return snap
 	}
 	own := *snap
-	own.Subscriptions = slices.DeleteFunc(slices.Clone(snap.Subscriptions), func(sub mesh.SubscriptionState) bool { return !ops.Owns(scope, &sub) })
+	own.Subscriptions = slices.DeleteFunc(slices.Clone(snap.Subscriptions), func(sub meshtype.SubscriptionState) bool { return !ops.Owns(scope, &sub) })
 	return &own
 }
 
@@ -31,7 +31,7 @@ func (s *Handlers) addScoped(o *draft, snap *snapshot.Snapshot, scope access.Sco
 	kept := slices.DeleteFunc(o.causes[before:], func(c cause) bool {
 		switch {
 		case c.Consumer == "":
-			return !slices.ContainsFunc(own, func(sub mesh.SubscriptionState) bool { return sub.Name == c.Subscription })
+			return !slices.ContainsFunc(own, func(sub meshtype.SubscriptionState) bool { return sub.Name == c.Subscription })
 		case c.Subscription == "":
 			return !scope.Covers(c.Consumer)
 		}

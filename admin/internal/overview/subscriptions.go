@@ -10,8 +10,8 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 )
 
 // subscriptionCauses counts the subscriptions by their health, and adds causes for the conditions that no other part of
@@ -74,7 +74,7 @@ func (f *folded) add(c cause) {
 
 // causesOf returns one cause for events that stand still, and one each for a pause, a division, a restore, missed events
 // and lasting failures.
-func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []cause) {
+func causesOf(sub *meshtype.SubscriptionState, h *subhealth.Health) (causes []cause) {
 	if d := sub.Durable; d.Paused {
 		causes = append(causes, codedCause(client.Cause{
 			Kind: "subscription", Code: client.SubscriptionPaused, Subscription: sub.Name, Count: int(d.Undelivered()), Command: "subs show " + sub.Name,
@@ -188,7 +188,7 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []cause) {
 	for _, h := range snap.Held {
 		held[h.Head] = int(h.Events)
 	}
-	blocksNothing := func(k mesh.BlockedKey) bool { // known only for the events of this outbox
+	blocksNothing := func(k meshtype.BlockedKey) bool { // known only for the events of this outbox
 		return k.Head.Source != "" && k.Head.Source == snap.Relay.Source && len(snap.Held) < snapshot.MaxHeld && held[k.Head.EventID] == 0
 	}
 	for _, name := range slices.Sorted(maps.Keys(snap.Blocked)) {

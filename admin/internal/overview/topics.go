@@ -6,8 +6,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/mesh"
 )
 
 // topicCauses adds published events that wait for the relay, and subscribers that need an operator. They reuse the code
@@ -27,7 +27,7 @@ func topicCauses(o *draft, snap *snapshot.Snapshot) {
 	if known == nil {
 		return
 	}
-	var durables []mesh.Durable
+	var durables []meshtype.Durable
 	for _, s := range snap.Subscriptions {
 		if s.Durable != nil {
 			durables = append(durables, *s.Durable)

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
@@ -43,7 +44,7 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []cause {
 	now := time.Now()
 	snap := &snapshot.Snapshot{
 		At: now, RelayMissedAt: now.Add(-time.Hour), WaitingConsumers: []outbox.WaitingConsumer{{Consumer: "mail"}},
-		Held: []outbox.HeldAggregate{{Head: "1"}}, Blocked: map[string][]mesh.BlockedKey{"mail": {{}}},
+		Held: []outbox.HeldAggregate{{Head: "1"}}, Blocked: map[string][]meshtype.BlockedKey{"mail": {{}}},
 	}
 	snap.DeadSagas.Items = slices.Grow(snap.DeadSagas.Items, 1)[:1]
 	for _, condition := range constantsBeside(t, "flows/flowstore", "Dead") {
@@ -54,7 +55,7 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []cause {
 	relayCauses(&o, snap, facts)
 	sagaCauses(&o, snap)
 	addFinding(&o, snap, client.DoctorFinding{Check: "streams.state"})
-	add(slices.Concat(heldCauses(snap), blockedCauses(snap), lostRowCauses([]mesh.DeadLetter{{}, {ErrorCode: action.CodeClash}}), overdueCommandCauses([]command.OverdueGroup{{}}))...)
+	add(slices.Concat(heldCauses(snap), blockedCauses(snap), lostRowCauses([]meshtype.DeadLetter{{}, {ErrorCode: action.CodeClash}}), overdueCommandCauses([]command.OverdueGroup{{}}))...)
 	rewinds := marks.Rewinds{Outboxes: map[string]*marks.Rewind{"shop": {Proven: marks.Period{Until: now}}}}
 	add(rewindCauses(snap, &subhealth.Facts{Rewinds: rewinds})...)
 	add(slowRelay(&snapshot.Snapshot{Relay: client.Relay{LeaseHolder: "a"}, OldestUnsent: time.Hour})...)
@@ -73,7 +74,7 @@ func everyCause(t *testing.T, facts *subhealth.Facts) []cause {
 	}
 	for _, state := range constantsBeside(t, "diagnose/subhealth", "Stalled") {
 		h := subhealth.Health{Conditions: []subhealth.Condition{{State: state, Level: subhealth.Attention, Overtime: true}}}
-		add(causesOf(&mesh.SubscriptionState{Durable: &mesh.Durable{Paused: true}}, &h)...)
+		add(causesOf(&meshtype.SubscriptionState{Durable: &meshtype.Durable{Paused: true}}, &h)...)
 	}
 	serverCauses(&o, &snapshot.Snapshot{Unreachable: map[string]time.Time{snapshot.PostgresServer: now, snapshot.NATSServer: now}})
 	add(

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgrights"
@@ -118,9 +119,9 @@ func Of(err error) *Problem {
 		return New(412, CodePrecondition, Message(err)+": read it again")
 	case errors.Is(err, ErrCursor):
 		return New(422, codeCursor, Message(err)+": start again without it").WithField("cursor", "was not returned by this list")
-	case errors.Is(err, ErrNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, recurring.ErrNotFound), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
+	case errors.Is(err, ErrNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, recurring.ErrNotFound), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, meshtype.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
 		return New(404, CodeNotFound, Message(err))
-	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
+	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, meshtype.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
 		return New(409, CodeConflict, Message(err))
 	case errors.Is(err, command.ErrFull), errors.Is(err, hookqueue.ErrFull):
 		return New(503, CodeUnavailable, Message(err)).WithHeader(fiber.HeaderRetryAfter, "60")
@@ -190,7 +191,7 @@ func Outage(err error) *Problem {
 	}
 	pg := (*pgconn.PgError)(nil)
 	api, denied := (*jetstream.APIError)(nil), (*mesh.PermissionError)(nil)
-	unanswered := (*mesh.UnansweredError)(nil)
+	unanswered := (*meshtype.UnansweredError)(nil)
 	op := (*net.OpError)(nil)
 	schema := (*outbox.SchemaError)(nil)
 	switch {

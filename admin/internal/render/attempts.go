@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +20,7 @@ const (
 // AttemptOutcome returns AttemptSucceeded for an empty error code and for a run of OnExhausted that has succeeded,
 // and otherwise AttemptFailed.
 func AttemptOutcome(code string) string {
-	if code == "" || code == sibling.CodeOnExhaustedRan {
+	if code == "" || code == invoke.CodeOnExhaustedRan {
 		return AttemptSucceeded
 	}
 	return AttemptFailed
@@ -42,7 +43,7 @@ func attemptFromRow(a outbox.Attempt) client.Attempt {
 
 // DeliveryLog returns an event's attempts, oldest first. The log lacks two kinds. The row has the successful attempt, and
 // the owner's failure record has the latest failures of a long outage. owners may be nil.
-func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt, owners *mesh.Record) []client.Attempt {
+func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt, owners *meshtype.Record) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {
 		log = append(log, attemptFromRow(a))
@@ -113,7 +114,7 @@ func Attempts(list []mesh.Attempt, failures int) []client.Attempt {
 }
 
 // FailureRecord converts a failure record with its attempts.
-func FailureRecord(r *mesh.Record) client.FailureRecord {
+func FailureRecord(r *meshtype.Record) client.FailureRecord {
 	message, _ := SplitStack(r.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	return client.FailureRecord{
 		Subscription: r.Subscription, Status: r.Status, Generation: r.Generation, RetryCount: r.RetryCount, MaxRetries: r.MaxRetries, Exhausted: r.Exhausted,

@@ -5,11 +5,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // Freshness reports how current a view is. It returns an error if the view was never loaded.
-func Freshness(f mesh.Freshness, viewName string) (client.Freshness, error) {
+func Freshness(f meshtype.Freshness, viewName string) (client.Freshness, error) {
 	if f.AsOf.IsZero() {
 		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", problem.ErrUnavailable, viewName)
 	}

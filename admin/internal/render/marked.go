@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -16,7 +17,7 @@ import (
 const unnamedOperator = "an operator"
 
 // EventMarkedBy returns who marked an event as handled or failed, or "". owners is its owner's failure record, or nil.
-func EventMarkedBy(r *outbox.Row, owners *mesh.Record) string {
+func EventMarkedBy(r *outbox.Row, owners *meshtype.Record) string {
 	if owners == nil || owners.Generation != r.Generation || owners.Status != r.Status {
 		return ""
 	}

@@ -6,8 +6,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh"
 )
 
 const (
@@ -22,7 +22,7 @@ type backlogSample struct {
 	events map[string]int // -1 if the count is cut off
 }
 
-func (s *Snapshot) sampleBacklogs(failures *mesh.View) {
+func (s *Snapshot) sampleBacklogs(failures *view.View) {
 	if n := len(s.backlogs); !s.IsCurrent(PostgresServer, NATSServer) || s.rows == nil || n > 0 && s.At.Sub(s.backlogs[n-1].at) < backlogSampleInterval {
 		return
 	}

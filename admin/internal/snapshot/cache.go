@@ -15,14 +15,14 @@ import (
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -75,7 +75,7 @@ type Snapshot struct {
 	Failures         []outbox.FailureGroup  // failure groups of this outbox
 	unlistedFailures []outbox.FailureGroup  // sums of the groups that do not fit in Failures
 	Held             []outbox.HeldAggregate // up to MaxHeld, oldest first
-	LostRows         []mesh.DeadLetter      // owners' dead letters without a row; up to MaxLostRows, latest first
+	LostRows         []meshtype.DeadLetter  // owners' dead letters without a row; up to MaxLostRows, latest first
 	Overdue          []overdue.Group        // scheduled events that are past their time
 	Recurring        []recurring.Group      // recurring events in trouble
 	TopicLog         topicwatch.Log
@@ -86,13 +86,13 @@ type Snapshot struct {
 	rows             *rowStates // nil if they could not be counted
 	recountAt        time.Time
 
-	Subscriptions []mesh.SubscriptionState
+	Subscriptions []meshtype.SubscriptionState
 	Taps          taps.All
 	Processes     []roster.Process
 	Runs          []roster.Run // the running handlers, the longest first
 	Endpoints     []client.WebhookEndpoint
 	Outboxes      []client.Outbox
-	Blocked       map[string][]mesh.BlockedKey // blocked aggregates, by ordered subscription
+	Blocked       map[string][]meshtype.BlockedKey // blocked aggregates, by ordered subscription
 	SharedGaps    []hookqueue.SharedGap
 	Topics        topics
 	health        healthFacts
@@ -293,10 +293,10 @@ func (c *Cache) readNATS(ctx context.Context, snap *Snapshot) error {
 			if !c.deps.Mesh.Conn().IsConnected() {
 				return problem.ErrUnavailable
 			}
-			return storeOnSuccess(&snap.Subscriptions)(c.deps.Mesh.Subscriptions(ctx))
+			return storeOnSuccess(&snap.Subscriptions)(engine.Of(c.deps.Mesh).Registry.Subscriptions(ctx))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.Taps)(meshaccess.Engine(c.deps.Mesh).Registry.Taps(ctx))
+			return storeOnSuccess(&snap.Taps)(engine.Of(c.deps.Mesh).Registry.Taps(ctx))
 		},
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.Processes)(upkeep.Processes(ctx, c.deps.Mesh))

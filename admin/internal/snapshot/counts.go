@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -22,7 +22,7 @@ type Tally struct {
 	retrying []retryingGroup
 	overtime map[string]view.Overtime
 	held     map[string]int // events by subscription
-	Blocked  map[string][]mesh.BlockedKey
+	Blocked  map[string][]meshtype.BlockedKey
 	snap     *Snapshot
 	stale    bool // the failure records may be out of date
 	partial  bool // they are stale, or a server has not answered all queries
@@ -54,7 +54,7 @@ func (f failureCounts) plus(status string, total, retryable, postponed, planned 
 }
 
 // Tally counts the events in a snapshot and in the failure records.
-func (s *Snapshot) Tally(failures *mesh.View) *Tally {
+func (s *Snapshot) Tally(failures *view.View) *Tally {
 	t := &Tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, Blocked: s.Blocked, snap: s}
 	add := func(key typeKey, status string, total, retryable, postponed, planned int) {
 		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed, planned)
@@ -66,7 +66,7 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 			t.ofType[key] = sum
 		}
 	}
-	records, fresh := failures.GroupsBeside(mesh.RecordFilter{}, s.OwnSources)
+	records, fresh := failures.GroupsBeside(meshtype.RecordFilter{}, s.OwnSources)
 	t.stale = fresh.Stale
 	t.partial = fresh.Stale || s.At.IsZero() || !s.IsCurrent(NATSServer, PostgresServer)
 	t.overtime = failures.Overtime()

@@ -14,6 +14,8 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/text/quantity"
@@ -43,7 +45,7 @@ type Explainer struct {
 
 // An owner is a subscription, with what may keep its events waiting.
 type owner struct {
-	*mesh.SubscriptionState
+	*meshtype.SubscriptionState
 	visible bool // the caller may view this subscription
 	health  subhealth.Health
 	service string
@@ -52,7 +54,7 @@ type owner struct {
 }
 
 // Explainer returns an explainer for the caller in ctx.
-func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explainer {
+func (s *Snapshot) Explainer(ctx context.Context, failures *view.View) *Explainer {
 	x := &Explainer{snap: s, actor: access.ActorOf(ctx), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
 	for _, run := range slices.Backward(s.Runs) {
@@ -150,7 +152,7 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 // needsNoOwner reports whether the relay settles a row without an owner. It waits for an owner that has lost its durable,
 // and for the subscriber of a published event.
 func (s *Snapshot) needsNoOwner(r *outbox.Row) bool {
-	owns := func(sub mesh.SubscriptionState) bool { return slices.Contains(sub.Consumers, r.Consumer) }
+	owns := func(sub meshtype.SubscriptionState) bool { return slices.Contains(sub.Consumers, r.Consumer) }
 	written := r.ID != "" && r.Headers[mesh.PublishedIDHeader] == ""
 	return written && len(s.Taps.Of(r.Consumer)) > 0 && !slices.ContainsFunc(s.Subscriptions, owns)
 }
@@ -270,7 +272,7 @@ func (x *Explainer) ownerOf(consumer string) *owner {
 	if known {
 		return o
 	}
-	i := slices.IndexFunc(x.snap.Subscriptions, func(sub mesh.SubscriptionState) bool {
+	i := slices.IndexFunc(x.snap.Subscriptions, func(sub meshtype.SubscriptionState) bool {
 		return sub.Durable != nil && slices.Contains(sub.Consumers, consumer)
 	})
 	if i >= 0 {
@@ -282,7 +284,7 @@ func (x *Explainer) ownerOf(consumer string) *owner {
 	return o
 }
 
-func (x *Explainer) headsOf(sub *mesh.SubscriptionState) map[[2]string]string {
+func (x *Explainer) headsOf(sub *meshtype.SubscriptionState) map[[2]string]string {
 	heads, scope := map[[2]string]string{}, x.actor.ScopeOf(access.ViewEvents) // a subscription may serve several teams
 	for i := range x.snap.Blocked[sub.Name] {
 		if b := &x.snap.Blocked[sub.Name][i]; scope.Covers(b.Head.Consumer) {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 const (
@@ -44,13 +44,13 @@ func (c *Cache) readLostRows(ctx context.Context, snap *Snapshot) error {
 }
 
 // lettersOfOwners returns each event's latest dead letter at its owner, without the payload.
-func (c *Cache) lettersOfOwners(ctx context.Context, ids []string) (found []mesh.DeadLetter, err error) {
+func (c *Cache) lettersOfOwners(ctx context.Context, ids []string) (found []meshtype.DeadLetter, err error) {
 	for _, id := range ids {
 		letters, err := c.deps.Failures.DeadLettersOf(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		letters = slices.DeleteFunc(letters, func(d mesh.DeadLetter) bool { return c.deps.Failures.IsQueue(d.Subscription) })
+		letters = slices.DeleteFunc(letters, func(d meshtype.DeadLetter) bool { return c.deps.Failures.IsQueue(d.Subscription) })
 		if len(letters) > 0 {
 			latest := letters[len(letters)-1]
 			latest.Payload = nil

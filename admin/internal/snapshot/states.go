@@ -11,9 +11,9 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 )
@@ -151,18 +151,18 @@ func (s *Snapshot) sumOf(r *rowStates, consumers []string) *client.EventCounts {
 
 // States returns the counts of a subscription: an owner's from the rows of this outbox, and a queue's from its messages,
 // which are in c. It returns nil if the subscription is removed, or its counts are unknown.
-func (t *Tally) States(sub *mesh.SubscriptionState, c client.Counts) *client.EventCounts {
+func (t *Tally) States(sub *meshtype.SubscriptionState, c client.Counts) *client.EventCounts {
 	switch {
 	case !sub.Exists():
 		return nil
-	case sub.Kind == mesh.KindOwner:
+	case sub.Kind == meshtype.KindOwner:
 		return t.snap.sumOf(t.snap.rows, sub.Consumers)
 	}
 	return t.statesOfQueue(sub.Name, c)
 }
 
 // StatesInSnapshot is [Tally.States] for a durable of the snapshot.
-func (t *Tally) StatesInSnapshot(sub *mesh.SubscriptionState) *client.EventCounts {
+func (t *Tally) StatesInSnapshot(sub *meshtype.SubscriptionState) *client.EventCounts {
 	if sub.Durable == nil {
 		return nil
 	}
@@ -177,7 +177,7 @@ func (t *Tally) statesOfQueue(name string, c client.Counts) *client.EventCounts 
 func (t *Tally) QueueStates() *client.EventCounts {
 	backlogs := t.snap.Backlogs()
 	for i := range t.snap.Subscriptions {
-		if sub := &t.snap.Subscriptions[i]; sub.Kind == mesh.KindOwner {
+		if sub := &t.snap.Subscriptions[i]; sub.Kind == meshtype.KindOwner {
 			delete(backlogs, sub.Name)
 		}
 	}

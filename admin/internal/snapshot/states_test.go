@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
@@ -52,8 +53,8 @@ func TestLaggingSubscriberCapsOnlyItsOwnCount(t *testing.T) {
 }
 
 func TestEventForTapsAloneLacksNoSubscriber(t *testing.T) {
-	snap := Snapshot{At: time.Now(), Subscriptions: []mesh.SubscriptionState{
-		{Name: "lost", Kind: mesh.KindOwner, Consumers: []string{"claimed"}},
+	snap := Snapshot{At: time.Now(), Subscriptions: []meshtype.SubscriptionState{
+		{Name: "lost", Kind: meshtype.KindOwner, Consumers: []string{"claimed"}},
 	}}
 	types := map[string]time.Time{mesh.AnyType: time.Now()}
 	snap.Taps = taps.All{

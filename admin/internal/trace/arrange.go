@@ -8,7 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/lineage"
 )
 
 // handlerNodeID returns the id of the node for a handler of an event or a command.

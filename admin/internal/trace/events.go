@@ -17,11 +17,11 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 )
@@ -138,7 +138,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		return fatal
 	}
 	records, _ := t.s.Failures.Of(r.ID)
-	var owners *mesh.Record
+	var owners *meshtype.Record
 	for i := range records {
 		if t.chain(records[i].Subscription) == "" && (owners == nil || records[i].UpdatedAt.After(owners.UpdatedAt)) {
 			owners = &records[i]
@@ -187,13 +187,13 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
 			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
-		if rec.Status == mesh.RecordStarted { // the attempts have the errors
+		if rec.Status == meshtype.RecordStarted { // the attempts have the errors
 			it.Details[displayText] = fmt.Sprintf("waiting%s after %s", generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"))
 		}
 		if chain == "" && r.ReplacedBy() != "" {
 			it.Details[displayText] = "replaced after " + quantity.Of(rec.RetryCount, "failed attempt")
 		}
-		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
+		if rec.Status == meshtype.RecordFailed && !rec.NextRetryAt.IsZero() {
 			it.Details["nextRetryAt"] = rec.NextRetryAt.UTC()
 			if chain == "" {
 				delete(details, "nextRetryAt") // the owner's failure record already shows the retry time

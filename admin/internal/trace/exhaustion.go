@@ -6,9 +6,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox"
 )
 
@@ -16,9 +16,9 @@ import (
 func attemptSummary(number, generation int, code, message string) string {
 	attempt := fmt.Sprintf("attempt %d%s", number, generationSuffix(generation))
 	switch code {
-	case sibling.CodeOnExhaustedRan:
+	case invoke.CodeOnExhaustedRan:
 		return attempt + ": OnExhausted ran" + reasonSuffix(message)
-	case sibling.CodeOnExhaustedFailed:
+	case invoke.CodeOnExhaustedFailed:
 		return attempt + ": OnExhausted failed" + reasonSuffix(message)
 	}
 	return attempt + " " + render.AttemptOutcome(code) + errorSuffix(code, message)
@@ -26,9 +26,9 @@ func attemptSummary(number, generation int, code, message string) string {
 
 // functionNodes returns the successful run of a handler's OnExhausted since the last replay, if any. The handler's own error
 // tells of a failed run.
-func functionNodes(handler *client.TraceNode, written time.Time, rec *mesh.Record) []client.TraceNode {
+func functionNodes(handler *client.TraceNode, written time.Time, rec *meshtype.Record) []client.TraceNode {
 	state, due := ledger.FunctionState(rec), &rec.OnExhausted
-	if state != sibling.ExhaustionRan && state != sibling.ExhaustionDealtWith || len(rec.Attempts) == 0 {
+	if state != meshtype.ExhaustionRan && state != meshtype.ExhaustionDealtWith || len(rec.Attempts) == 0 {
 		return nil
 	}
 	node := client.TraceNode{

@@ -12,9 +12,9 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
@@ -34,14 +34,14 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 	answered, worst := map[[2]string]bool{}, map[string]string{}
 	for i := range t.items {
 		switch it := &t.items[i]; {
-		case it.Kind == "record" && it.Status == mesh.RecordFailed && it.Subscription != "" && t.chain(it.Subscription) != "":
+		case it.Kind == "record" && it.Status == meshtype.RecordFailed && it.Subscription != "" && t.chain(it.Subscription) != "":
 			answered[[2]string{it.EventId, it.Subscription}] = true
 			if it.Details["exhausted"] == true {
 				worst[it.EventId] = "exhausted"
 			} else {
 				worst[it.EventId] = cmp.Or(worst[it.EventId], "retrying")
 			}
-		case it.Kind == "record" && it.Status != mesh.RecordReplaying, it.Kind == client.TraceItemsKindWebhookDelivery && it.Status == render.AttemptSucceeded:
+		case it.Kind == "record" && it.Status != meshtype.RecordReplaying, it.Kind == client.TraceItemsKindWebhookDelivery && it.Status == render.AttemptSucceeded:
 			answered[[2]string{it.EventId, it.Subscription}] = true
 		}
 	}
@@ -107,15 +107,15 @@ func stateOfEvent(r *outbox.Row, atEndpoints string) string {
 // stateOfStatus returns the word that a trace shows for the status of a row or a failure record.
 func stateOfStatus(status string, exhausted bool) string {
 	switch {
-	case status == mesh.RecordFailed && exhausted:
+	case status == meshtype.RecordFailed && exhausted:
 		return "exhausted"
-	case status == mesh.RecordFailed:
+	case status == meshtype.RecordFailed:
 		return "retrying"
-	case status == mesh.RecordDispatched:
+	case status == meshtype.RecordDispatched:
 		return "handled"
-	case status == mesh.RecordReplaying:
+	case status == meshtype.RecordReplaying:
 		return "replayed"
-	case status == mesh.RecordStarted:
+	case status == meshtype.RecordStarted:
 		return "in flight"
 	}
 	return status

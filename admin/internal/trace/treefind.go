@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"

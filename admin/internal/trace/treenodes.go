@@ -11,9 +11,10 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -134,7 +135,7 @@ func (c *collector) rowNodes(r, first *outbox.Row, publishedID string) (nodes []
 			endpoint.Id = handlerNodeID(lineage.Cause{ID: r.ID, Tap: rec.Subscription})
 			endpoint.Tap = true
 			endpoint.Failures = rec.RetryCount
-			if rec.Status == mesh.RecordFailed {
+			if rec.Status == meshtype.RecordFailed {
 				endpoint.ErrorCode = rec.ErrorCode
 				endpoint.Error = clip.Text(rec.ErrorMessage, maxErrorText)
 			}

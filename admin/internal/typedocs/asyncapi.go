@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/mesh"
 	"jetmesh/webhook/catalog"
 )

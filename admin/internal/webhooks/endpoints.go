@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
 	"jetmesh/mesh"
@@ -181,7 +182,7 @@ func (s *Handlers) unrouted(ctx context.Context, e *endpoints.Endpoint) (n int) 
 
 // durableBacklog counts the events that a subscription has not acked.
 func (s *Handlers) durableBacklog(ctx context.Context, subscription string) (n int, unknown bool) {
-	sub, err := s.Mesh.Subscription(ctx, subscription)
+	sub, err := engine.Of(s.Mesh).Registry.Subscription(ctx, subscription)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
 	}

@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // addHealth gives each endpoint the health of its subscription. A tenant does not learn the conditions, which name
@@ -22,7 +22,7 @@ func (s *Handlers) addHealth(ctx context.Context, list []client.WebhookEndpoint)
 	}
 	snap.Endpoints = list
 	facts := snap.HealthFacts(ctx, snap.Tally(s.Failures))
-	durables := map[string]*mesh.SubscriptionState{}
+	durables := map[string]*meshtype.SubscriptionState{}
 	for i := range snap.Subscriptions {
 		if sub := &snap.Subscriptions[i]; sub.Exists() {
 			durables[sub.Name] = sub

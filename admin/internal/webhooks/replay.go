@@ -16,6 +16,8 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -65,7 +67,7 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 		if letter.Subscription != tap {
 			continue
 		}
-		if err := s.Mesh.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+		if err := engine.Of(s.Mesh).DeadLetters.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, meshtype.ErrNoDeadLetter) {
 			return handler.Out{}, err
 		}
 	}
@@ -126,7 +128,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	if b.FailedOnly {
 		doc.Kind = string(client.ReplayDeadLetters)
 		selected = func(take func(jobs.Target) error) error {
-			return s.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{Subscription: name}, func(d mesh.DeadLetter) error {
+			return engine.Of(s.Mesh).DeadLetters.EachDeadLetter(ctx, meshtype.DeadFilter{Subscription: name}, func(d meshtype.DeadLetter) error {
 				if d.DiedAt.Before(b.From) || !d.DiedAt.Before(to) || access.TenantOf(ctx) != nil && !e.Wants(&d.Event) { // it may be another tenant's, or internal
 					return nil
 				}

@@ -13,6 +13,8 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -54,9 +56,9 @@ func TestBusyProcessIsNotCalledMissingAndAnUnreadAgeIsUnknown(t *testing.T) {
 	for range 30 {
 		p.Write(meshtest.Event("orders"))
 	}
-	var subs []mesh.SubscriptionState
+	var subs []meshtype.SubscriptionState
 	meshtest.Await(t, "a process that is too busy to pull", func() bool {
-		subs, _ = m.Subscriptions(t.Context())
+		subs, _ = engine.Of(m).Registry.Subscriptions(t.Context())
 		return len(subs) == 1 && subs[0].Lag() == 30 && subs[0].Durable.AckPending > 0 && subs[0].Durable.Waiting == 0
 	})
 	_, by := examine(t, p.cfg)

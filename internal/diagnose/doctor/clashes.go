@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 )
 
@@ -38,7 +38,7 @@ var checkProcessClashes = check{"subscription.programs", func(ctx context.Contex
 
 // checkUnfinishedChange reports an unfinished operator command that has left subscriptions stopped.
 var checkUnfinishedChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
-	command, err := meshaccess.Engine(e.m).Registry.UnfinishedChange(ctx)
+	command, err := engine.Of(e.m).Registry.UnfinishedChange(ctx)
 	if command == "" {
 		return nil, err
 	}

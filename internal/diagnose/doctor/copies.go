@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // adviseOnCopies corrects the advice on events that wait for a router or a tap. A router has no service, and skipping
@@ -20,7 +20,7 @@ func (e *examination) adviseOnCopies(ctx context.Context, findings []Finding) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
-	all, _ := meshaccess.Engine(e.m).Registry.Taps(ctx) // other checks report that NATS does not answer
+	all, _ := engine.Of(e.m).Registry.Taps(ctx) // other checks report that NATS does not answer
 	for i := range findings {
 		switch f := &findings[i]; {
 		case f.Check != checkWaitingConsumers.name:
@@ -29,7 +29,7 @@ func (e *examination) adviseOnCopies(ctx context.Context, findings []Finding) {
 			f.Advice = "run `jetmesh serve` with the role webhook"
 		case len(all[f.Subject].Types) > 0:
 			name := f.Subject // `subs rm` takes the consumer if NATS has lost the durable
-			if j := slices.IndexFunc(e.subscriptions, func(s mesh.SubscriptionState) bool { return s.Exists() && slices.Contains(s.Consumers, f.Subject) }); j >= 0 {
+			if j := slices.IndexFunc(e.subscriptions, func(s meshtype.SubscriptionState) bool { return s.Exists() && slices.Contains(s.Consumers, f.Subject) }); j >= 0 {
 				name = e.subscriptions[j].Name
 			}
 			f.Advice = "start the service of this tap; if it no longer exists, run `jetmesh subs rm " + name + "`"
@@ -63,7 +63,7 @@ var checkCopyGrants = check{"postgres.grants", func(ctx context.Context, e *exam
 	if err != nil || len(findings) == 0 {
 		return nil, err
 	}
-	all, err := meshaccess.Engine(e.m).Registry.Taps(ctx)
+	all, err := engine.Of(e.m).Registry.Taps(ctx)
 	for _, t := range all {
 		if len(t.Types) > 0 {
 			return findings, nil

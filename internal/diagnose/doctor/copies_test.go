@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -25,7 +26,7 @@ func TestRelayThatMayNotCopyIsNamedOnceThereIsATap(t *testing.T) {
 	if _, by := examine(t, p.cfg); by[check].Level != "" {
 		t.Errorf("without a tap: %+v", by[check])
 	}
-	if err := p.NewMesh().Place(t.Context(), mesh.Tap("stats", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))); err != nil {
+	if err := engine.Of(p.NewMesh()).Place(t.Context(), mesh.Tap("stats", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))); err != nil {
 		t.Fatal(err)
 	}
 	_, by := examine(t, p.cfg)
@@ -37,7 +38,7 @@ func TestCopiesOfATapThatNATSHasLostAreNotToBeSkipped(t *testing.T) {
 	p := newPatient(t)
 	p.serve()
 	m := p.NewMesh()
-	if err := m.Place(t.Context(), mesh.Tap("stats", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))); err != nil {
+	if err := engine.Of(m).Place(t.Context(), mesh.Tap("stats", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.JetStream().DeleteConsumer(t.Context(), m.Names.EventsStream(), m.Names.OwnerDurable("stats")); err != nil {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 )
 
 // maxLettersRead bounds the dead letters whose headers are read to count their events.
@@ -38,14 +38,14 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 // countDeadEvents counts an event once for each subscription in which it is exhausted. The number is unknown if there
 // are too many letters, or if they cannot be read: the warning must depend on neither.
 func (e *examination) countDeadEvents(ctx context.Context, letters uint64) (events uint64, known bool) {
-	engine := meshaccess.Engine(e.m)
-	if letters > maxLettersRead || !engine.Bus.JS.Rights(ctx, engine.Bus.Log).AllowsAll("$JS.API.STREAM.MSG.GET."+e.m.Names.DeadStream()) {
+	layers := engine.Of(e.m)
+	if letters > maxLettersRead || !layers.Bus.JS.Rights(ctx, layers.Bus.Log).AllowsAll("$JS.API.STREAM.MSG.GET."+e.m.Names.DeadStream()) {
 		return 0, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout/2)
 	defer cancel()
 	seen := map[[2]string]bool{}
-	err := e.m.EachDeadLetter(ctx, mesh.DeadFilter{}, func(d mesh.DeadLetter) error {
+	err := layers.DeadLetters.EachDeadLetter(ctx, meshtype.DeadFilter{}, func(d meshtype.DeadLetter) error {
 		seen[[2]string{d.Subscription, d.ID}] = true
 		return nil
 	})

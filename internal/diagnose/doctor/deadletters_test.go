@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -38,12 +40,12 @@ func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 	for _, w := range env.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
 		ids = append(ids, env.AwaitStatus(w.Row.ID, outbox.StatusFailed).ID)
 	}
-	awaitLetters := func(n int) (letters []mesh.DeadLetter) {
+	awaitLetters := func(n int) (letters []meshtype.DeadLetter) {
 		t.Helper()
 		stop() // a relay sweeps at its start
 		_, stop = relay.Relay(outbox.RelayConfig{})
 		meshtest.Await(t, "dead letters to go", func() bool {
-			letters, _, err = m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+			letters, _, err = engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 			return err == nil && len(letters) == n
 		})
 		return letters
@@ -54,7 +56,7 @@ func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "a second dead letter of one event", func() bool {
-		letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+		letters, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 		return err == nil && len(letters) == 3
 	})
 	env.AwaitStatus(ids[0], outbox.StatusFailed)

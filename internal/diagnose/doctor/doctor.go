@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -89,10 +90,10 @@ type examination struct {
 	lease    outbox.LeaseState // set by checkLease
 	leaseEnd time.Time         // by this machine's clock
 
-	waitedForRelay   time.Duration            // the age of the oldest event that waits for the relay; set by checkBacklog
-	waitedForOutcome time.Duration            // the same for events that were sent
-	subscriptions    []mesh.SubscriptionState // set by checkSubscriptions
-	health           *subhealth.Facts         // likewise
+	waitedForRelay   time.Duration                // the age of the oldest event that waits for the relay; set by checkBacklog
+	waitedForOutcome time.Duration                // the same for events that were sent
+	subscriptions    []meshtype.SubscriptionState // set by checkSubscriptions
+	health           *subhealth.Facts             // likewise
 
 	onlyOutages bool // see Outages
 	onlyUnmoved bool // all overdue events wait for the relay, and none for its key; set by checkScheduled

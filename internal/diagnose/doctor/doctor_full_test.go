@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -277,7 +277,7 @@ func TestUnreadOutcomesAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the relay's durable", func() bool {
-		readers, _ := meshaccess.Engine(m).Registry.OutcomeReaders(t.Context())
+		readers, _ := engine.Of(m).Registry.OutcomeReaders(t.Context())
 		return len(readers) == 1
 	})
 	stop() // after a lost lease it would read the outcomes of the ids that this test gives it

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/testkit/leaktest"
@@ -154,7 +155,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	owner := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)
 	owner.Name = "hook_1"
 	process, stop := p.Handle(owner)
-	if err := process.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(process).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	stop()
@@ -181,7 +182,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 		}
 	}
 
-	floors := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
+	floors := engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
 	for id, state := range map[string]string{"2": `{"failingSince":"2026-01-01T00:00:00Z"}`, "3": `{"pausedUntil":"2999-01-01T00:00:00Z"}`} {
 		if _, err := floors.Put(t.Context(), "endpoint.hook_"+id+".default", []byte(state), 0, 0); err != nil {
 			t.Fatal(err)

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 )
 
 // plainBacklog is more messages than a fair relay leaves in the stream once a flood has ended.
@@ -20,7 +20,7 @@ const (
 )
 
 // fairFindings reports the subscriptions whose tenants are not served in turn, although they should be.
-func fairFindings(subs []mesh.SubscriptionState, facts *subhealth.Facts) (findings []Finding) {
+func fairFindings(subs []meshtype.SubscriptionState, facts *subhealth.Facts) (findings []Finding) {
 	for i := range subs {
 		if f, found := fairFinding(&subs[i], facts); found {
 			f.Check = "subscription.fair"
@@ -31,7 +31,7 @@ func fairFindings(subs []mesh.SubscriptionState, facts *subhealth.Facts) (findin
 	return findings
 }
 
-func fairFinding(s *mesh.SubscriptionState, facts *subhealth.Facts) (_ Finding, found bool) {
+func fairFinding(s *meshtype.SubscriptionState, facts *subhealth.Facts) (_ Finding, found bool) {
 	d := s.Durable
 	if d == nil || d.FairBy == "" && d.FairQueue == nil {
 		return Finding{}, false

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -38,7 +39,7 @@ func TestPauseThatHoldsEventsIsNamed(t *testing.T) {
 	p.serve()
 	m, _ := p.Handle(mesh.Handle(mesh.RawRoute("partner", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	meshtest.Await(t, "the pause", func() bool {
-		_, err := m.PauseSubscription(t.Context(), "partner", time.Now().Add(time.Hour))
+		_, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "partner", time.Now().Add(time.Hour), "")
 		return err == nil
 	})
 	p.Write(meshtest.Event("partner"))

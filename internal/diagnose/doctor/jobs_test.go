@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -21,7 +22,7 @@ func TestStalledJobsAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	put := func(key, text string) {
-		if _, err := (mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}).Put(t.Context(), key, []byte(text), 0, 0); err != nil {
+		if _, err := (engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}).Put(t.Context(), key, []byte(text), 0, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

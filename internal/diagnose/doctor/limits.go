@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh"
 )
@@ -32,7 +33,7 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("disk_max_stream_bytes", n, ok("%s: no stream is larger", formatBytes(n)))
 	}
 	if n := l.MaxConsumers; n > 0 {
-		streams, unlisted := e.m.Streams(ctx)
+		streams, unlisted := engine.Of(e.m).Topology.Streams(ctx)
 		err = cmp.Or(err, unlisted)
 		add("max_consumers", n, consumerLimitFinding(n, streams, e.m.Names))
 	}

@@ -17,6 +17,8 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -42,7 +44,7 @@ func TestMeshWorksWithinLimitsOfNATSAndDoctorNamesThem(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed),
 		mesh.Handle(mesh.RawRoute("doomed", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
-	if err := m.ApplyTopology(t.Context(), mesh.Topology{}); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), mesh.Topology{}); err != nil {
 		t.Fatal(err)
 	}
 	written := env.Write(meshtest.Event("orders"), meshtest.Event("doomed"))
@@ -72,12 +74,12 @@ func TestLimitsOfConnectionsAndConsumersHaveTheirRemedies(t *testing.T) {
 	t.Cleanup(nc.Close)
 	env := meshtest.On(t, nil, nc)
 	first, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))
-	if err := first.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(first).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	second := env.NewMesh()
 	second.Handle(mesh.Handle(mesh.RawRoute("audit", mesh.AnyType), succeed))
-	if err := second.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "raise max_consumers") {
+	if err := engine.Of(second).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "raise max_consumers") {
 		t.Errorf("the second subscription ended with %v", err)
 	}
 	_, by := examine(t, doctor.Config{Conn: nc, Timeout: meshtest.Patience})
@@ -162,7 +164,7 @@ func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
 	}
 	free()
 	meshtest.Await(t, "both messages to be answered", func() bool {
-		durables, err := op.Mesh.Durables(t.Context())
-		return err == nil && !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Lag() > 0 })
+		durables, err := engine.Of(op.Mesh).Registry.Durables(t.Context())
+		return err == nil && !slices.ContainsFunc(durables, func(d meshtype.Durable) bool { return d.Lag() > 0 })
 	})
 }

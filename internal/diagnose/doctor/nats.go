@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
@@ -85,7 +86,7 @@ var checkServer = check{"nats.server", func(ctx context.Context, e *examination)
 	nc := e.m.Conn()
 	f := ok("nats-server %s, JetStream is on, max_payload %s", nc.ConnectedServerVersion(), formatBytes(nc.MaxPayload())).
 		fact("version", nc.ConnectedServerVersion()).fact("maxPayload", nc.MaxPayload())
-	if err := e.m.CheckServer(ctx); err != nil {
+	if err := engine.Of(e.m).Topology.CheckServer(ctx); err != nil {
 		f.Found = err.Error()
 		f = f.level(Error, "the mesh cannot start on this server: check its version, JetStream settings and log")
 		e.noJetStream = slices.ContainsFunc([]error{nats.ErrNoResponders, jetstream.ErrJetStreamNotEnabled, jetstream.ErrJetStreamNotEnabledForAccount, bus.ErrNoLeader},

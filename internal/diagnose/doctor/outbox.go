@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
@@ -57,7 +56,7 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 func (e *examination) nameReplacement(ctx context.Context, findings []Finding) {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
-	err := outboxaccess.Private.RefuseReplaced(ctx, outbox.Operator{DB: e.db, Mesh: e.m, Schema: e.Schema})
+	err := outbox.Operator{DB: e.db, Mesh: e.m, Schema: e.Schema}.RefuseReplaced(ctx)
 	if !errors.Is(err, outbox.ErrReplaced) { // other checks report a server that fails
 		return
 	}

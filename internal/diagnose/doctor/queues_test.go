@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -36,7 +37,7 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 		must(store.Enqueue(t.Context(), queue, e, ""))
 	}
 	must(store.AddGap(t.Context(), "hook_full", hookqueue.Gap{Source: "test", Since: time.Now().Add(-3*time.Hour - time.Minute), Events: 40}))
-	_, err = m.PauseSubscription(t.Context(), "hook_paused", time.Now().Add(time.Hour))
+	_, err = engine.Of(m).Registry.PauseSubscription(t.Context(), "hook_paused", time.Now().Add(time.Hour), "")
 	must(err)
 
 	p.cfg.Behind = time.Nanosecond

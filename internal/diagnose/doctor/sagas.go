@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/saga"
 )
 
@@ -77,7 +77,7 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 func (e *examination) excuseDeadSagaEvents(findings []Finding) {
 	waits := func(f Finding) bool { return f.Check == checkWaitingConsumers.name && f.Level != OK }
 	i := slices.IndexFunc(findings, func(f Finding) bool { return waits(f) && f.Subject == saga.DefaultDeadConsumer })
-	owned := slices.ContainsFunc(e.subscriptions, func(s mesh.SubscriptionState) bool {
+	owned := slices.ContainsFunc(e.subscriptions, func(s meshtype.SubscriptionState) bool {
 		return s.Durable != nil && slices.Contains(s.Consumers, saga.DefaultDeadConsumer)
 	})
 	if i < 0 || owned {

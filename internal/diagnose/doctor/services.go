@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // stoppedServiceFact marks the findings that follow from a stopped service. It has the name, found and advice of the one
@@ -96,7 +96,7 @@ func (e *examination) stoppedServices() (all, bySubscription, byConsumer map[str
 			}
 		}
 		bySubscription[sub.Name] = all[c.Service]
-		if sub.Kind == mesh.KindOwner {
+		if sub.Kind == meshtype.KindOwner {
 			for _, consumer := range sub.Consumers {
 				byConsumer[consumer] = all[c.Service]
 			}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/text/quantity"
@@ -20,14 +22,14 @@ import (
 
 // checkStreams compares the existing streams with the required ones. It accepts any size.
 var checkStreams = check{"streams.configuration", func(ctx context.Context, e *examination) ([]Finding, error) {
-	err := e.m.VerifyTopology(ctx, mesh.Topology{})
+	err := engine.Of(e.m).Topology.VerifyTopology(ctx, mesh.Topology{})
 	if err == nil {
 		return []Finding{ok("streams and buckets are configured correctly")}, nil
 	}
 	var findings []Finding
 	var other []error
 	for _, err := range flattenErrors(err) {
-		var wrong *mesh.TopologyError
+		var wrong *meshtype.TopologyError
 		switch {
 		case !errors.As(err, &wrong):
 			other = append(other, err)
@@ -65,7 +67,7 @@ const (
 )
 
 var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *examination) ([]Finding, error) {
-	infos, err := e.m.Streams(ctx)
+	infos, err := engine.Of(e.m).Topology.Streams(ctx)
 	var findings []Finding
 	for _, info := range infos {
 		f := streamSpaceFinding(info, e.m.Names)

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -26,8 +26,8 @@ const (
 )
 
 var checkSubscriptions = check{"subscription", func(ctx context.Context, e *examination) ([]Finding, error) {
-	list, err := e.m.Subscriptions(ctx)
-	unanswered := (*mesh.UnansweredError)(nil)
+	list, err := engine.Of(e.m).Registry.Subscriptions(ctx)
+	unanswered := (*meshtype.UnansweredError)(nil)
 	if errors.As(err, &unanswered) {
 		f := ok("no leader reports the state of these subscribers: %s", strings.Join(unanswered.Durables, ", ")).level(Warning, "try again in a few seconds")
 		return []Finding{f}, nil
@@ -76,16 +76,16 @@ func rewindFindings(facts *subhealth.Facts) (findings []Finding) {
 
 // findUnlistedProcesses adds to running the subscriptions whose durables are in use, although the roster lists no process
 // for them. A process does not register while the checkpoint bucket is half full.
-func (e *examination) findUnlistedProcesses(ctx context.Context, list []mesh.SubscriptionState, running map[string]bool) error {
-	idle := map[string]mesh.Durable{}
+func (e *examination) findUnlistedProcesses(ctx context.Context, list []meshtype.SubscriptionState, running map[string]bool) error {
+	idle := map[string]meshtype.Durable{}
 	for _, s := range list {
 		if d := s.Durable; d != nil && running != nil && !running[s.Name] && d.Waiting == 0 {
 			idle[d.Name] = *d
 		}
 	}
 	for i := 1; i < maxSamples && len(idle) > 0 && retry.Sleep(ctx, sampleInterval) == nil; i++ {
-		durables, err := e.m.Durables(ctx)
-		if _, unanswered := errors.AsType[*mesh.UnansweredError](err); err != nil && !unanswered {
+		durables, err := engine.Of(e.m).Registry.Durables(ctx)
+		if _, unanswered := errors.AsType[*meshtype.UnansweredError](err); err != nil && !unanswered {
 			return err
 		}
 		for _, d := range durables {
@@ -109,7 +109,7 @@ var checkByState = map[string]string{
 var lagStates = []string{subhealth.Altered, subhealth.NoProcess, subhealth.Crashing, subhealth.Stalled, subhealth.Paused, subhealth.Behind, subhealth.Unknown}
 
 // subscriptionFindings returns a subscription's lag, and its conditions.
-func (e *examination) subscriptionFindings(s *mesh.SubscriptionState, h subhealth.Health) (findings []Finding) {
+func (e *examination) subscriptionFindings(s *meshtype.SubscriptionState, h subhealth.Health) (findings []Finding) {
 	if s.Durable != nil {
 		findings = append(findings, e.lagFinding(s, h))
 	}
@@ -129,7 +129,7 @@ func conditionFinding(check, subject string, c subhealth.Condition) Finding {
 	return f
 }
 
-func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) Finding {
+func (e *examination) lagFinding(s *meshtype.SubscriptionState, h subhealth.Health) Finding {
 	d := s.Durable
 	_, idle := h.Find(subhealth.NoProcess, subhealth.Disabled)
 	f := ok("%s of %s: %d pending, %d unacked", s.Kind, strings.Join(s.Consumers, ", "), d.Undelivered(), d.AckPending).fact("health", h.State).
@@ -168,8 +168,8 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	readers := map[string]registry.OutcomeReader{}
 	read := map[string]bool{}
 	for i := range maxSamples {
-		list, err := meshaccess.Engine(e.m).Registry.OutcomeReaders(ctx)
-		if unanswered := (*mesh.UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
+		list, err := engine.Of(e.m).Registry.OutcomeReaders(ctx)
+		if unanswered := (*meshtype.UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
 			return nil, err
 		}
 		for _, r := range list {

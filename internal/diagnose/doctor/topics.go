@@ -9,11 +9,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 )
 
 // maxListedSubscribers bounds the findings of each check about subscribers.
@@ -49,8 +50,8 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	if len(e.topics.Subscribers) == 0 && len(e.topics.Unheard()) == 0 {
 		return findings, nil
 	}
-	durables, err := e.m.Durables(ctx)
-	if _, unanswered := errors.AsType[*mesh.UnansweredError](err); unanswered {
+	durables, err := engine.Of(e.m).Registry.Durables(ctx)
+	if _, unanswered := errors.AsType[*meshtype.UnansweredError](err); unanswered {
 		return findings, nil // checkSubscriptions reports the error; without durables, owners would seem missing
 	} else if err != nil {
 		return findings, err
@@ -89,9 +90,9 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 }}
 
 // severalOutboxesFindings names the ordered subscribers that get one aggregate type from several outboxes.
-func severalOutboxesFindings(m *topicwatch.Mesh, durables []mesh.Durable) (findings []Finding) {
+func severalOutboxesFindings(m *topicwatch.Mesh, durables []meshtype.Durable) (findings []Finding) {
 	for _, s := range m.Subscribers {
-		if len(findings) == maxListedSubscribers || !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Ordered && slices.Contains(d.Consumers, s.Consumer) }) {
+		if len(findings) == maxListedSubscribers || !slices.ContainsFunc(durables, func(d meshtype.Durable) bool { return d.Ordered && slices.Contains(d.Consumers, s.Consumer) }) {
 			continue
 		}
 		if aggregateType, outboxes := s.SharedAggregateType(m.Reports); aggregateType != "" {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -100,7 +101,7 @@ func TestSubscribersThatNoProcessRunsAreNamed(t *testing.T) {
 	for _, consumer := range []string{"gone", "never", "back", subscribers.WebhookConsumer} {
 		p.register(consumer, 0, subscribers.Topic{})
 	}
-	if err := m.Place(t.Context(), mesh.Handle(mesh.RawRoute("gone", mesh.AnyType), succeed)); err != nil {
+	if err := engine.Of(m).Place(t.Context(), mesh.Handle(mesh.RawRoute("gone", mesh.AnyType), succeed)); err != nil {
 		t.Fatal(err)
 	}
 	if err := store.SampleIdle(t.Context(), nil, time.Now().Add(-8*24*time.Hour)); err != nil {
@@ -170,7 +171,7 @@ func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
 	}
 	_, by := examine(t, p.cfg)
 	expect(t, by, "topics.rebuild search", doctor.Warning, "waits for a resume")
-	if _, err := m.ResumeSubscription(t.Context(), "search"); err != nil {
+	if _, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "search"); err != nil {
 		t.Fatal(err)
 	}
 	_, by = examine(t, p.cfg)

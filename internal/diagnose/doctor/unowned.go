@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
@@ -45,7 +47,7 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
-	durables, err := e.m.Durables(ctx)
+	durables, err := engine.Of(e.m).Registry.Durables(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +57,7 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 			count = "at least " + count
 		}
 		f := ok("%s went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, formatAge(oldest))
-		if i := slices.IndexFunc(durables, func(d mesh.Durable) bool { return slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
+		if i := slices.IndexFunc(durables, func(d meshtype.Durable) bool { return slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
 			owner := durables[i]
 			waits := "wait for their"
 			if u.Events == 1 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -27,7 +28,7 @@ func TestUnownedEventsAreReported(t *testing.T) {
 
 	stop()
 	owner := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)
-	if err := m.Place(t.Context(), owner); err != nil {
+	if err := engine.Of(m).Place(t.Context(), owner); err != nil {
 		t.Fatal(err)
 	}
 	_, by = examine(t, p.cfg)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/text/quantity"
 )
 
@@ -23,7 +24,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 	if err != nil {
 		return nil, nil // the check nats.permissions reports the missing permission
 	}
-	infos, _ := e.m.Streams(ctx) // streams.state reports the error
+	infos, _ := engine.Of(e.m).Topology.Streams(ctx) // streams.state reports the error
 	var findings []Finding
 	asked := 0
 	for _, info := range infos {

@@ -18,10 +18,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/pgrights"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -127,8 +128,8 @@ func (h *Checker) checkStreams() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	err := meshaccess.Engine(m).Topology.CheckStreams(ctx)
-	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
+	err := engine.Of(m).Topology.CheckStreams(ctx)
+	if missing := (*meshtype.TopologyError)(nil); errors.As(err, &missing) {
 		h.streamsOKAt = time.Time{} // a missing stream is reported at once, without waiting for a leader election
 		return fmt.Errorf("%w; if NATS has lost its store, run `jetmesh recover` instead, which also does the work of `jetmesh topology restore`", err)
 	}
@@ -139,7 +140,7 @@ func (h *Checker) checkStreams() error {
 	if err != nil {
 		return fmt.Errorf("JetStream is unavailable: %w; check the NATS servers, of a cluster two must run", err)
 	}
-	if err := m.CheckRights(ctx); err != nil {
+	if err := engine.Of(m).Topology.CheckRights(ctx); err != nil {
 		return err
 	}
 	h.streamsOKAt = time.Now()

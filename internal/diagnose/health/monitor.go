@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -45,7 +46,7 @@ type Monitor struct {
 func NewMonitor(pool *pgxpool.Pool, schema outbox.Schema, log zerolog.Logger) *Monitor {
 	m := NewEmptyMonitor(log)
 	m.Checker = Checker{DB: pool, Schema: schema, Conn: m.conn, Mesh: m.mesh.Load, More: m.readinessProblems, Logger: log}
-	meshMetrics := []prometheus.Collector{mesh.CollectorOf(m.meshes)}
+	meshMetrics := []prometheus.Collector{engine.CollectorOf(m.meshes)}
 	m.exported.Store(&meshMetrics, nil)
 	return m
 }
@@ -82,7 +83,7 @@ func (m *Monitor) readinessProblems() (reasons []string) {
 			continue
 		}
 		checked[watched.Conn()] = true
-		if err := watched.CheckRights(ctx); err != nil {
+		if err := engine.Of(watched).Topology.CheckRights(ctx); err != nil {
 			reasons = append(reasons, err.Error())
 		}
 	}

@@ -3,8 +3,8 @@ package subhealth
 import (
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh"
 )
 
 // nearLimit is the share of a Limit from which it counts as reached. The processes' figures are averages, and not equally old.
@@ -29,7 +29,7 @@ func (f *Facts) noteLimitUse(sub *roster.SubscriptionInfo) {
 type limitUse struct{ concurrency, rate float64 }
 
 // BacklogRemedy says how a subscription can handle more events. It returns usual unless its order or its Limit rules that out.
-func (f *Facts) BacklogRemedy(d *mesh.Durable, usual string) string {
+func (f *Facts) BacklogRemedy(d *meshtype.Durable, usual string) string {
 	if d == nil {
 		return usual
 	}

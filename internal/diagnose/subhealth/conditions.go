@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -28,14 +28,14 @@ const (
 // A subject is one subscription with the facts about it.
 type subject struct {
 	*Facts
-	sub      *mesh.SubscriptionState
+	sub      *meshtype.SubscriptionState
 	failures Failures
 	waiting  int
 	ages     ages
 	found    []Condition
 }
 
-func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
+func (f *Facts) subject(sub *meshtype.SubscriptionState) *subject {
 	q := f.Queues.ByName[sub.Name]
 	s := &subject{Facts: f, sub: sub, failures: f.Failures[sub.Name], waiting: q.Waiting}
 	if q.Waiting > 0 {
@@ -92,7 +92,7 @@ func (s *subject) endpoints() {
 }
 
 func (s *subject) subscribers() {
-	if s.sub.Kind == mesh.KindQueue { // its consumers are those that it listens to
+	if s.sub.Kind == meshtype.KindQueue { // its consumers are those that it listens to
 		return
 	}
 	for _, consumer := range s.sub.Consumers {

@@ -7,6 +7,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/hookstream"
@@ -138,7 +139,7 @@ func (f *Facts) SetSubscribers(known *topicwatch.Mesh) {
 
 // SetDurables takes facts from the durables that others depend on: those of endpoints, and of the routers in front of
 // their queues.
-func (f *Facts) SetDurables(subs []mesh.SubscriptionState) {
+func (f *Facts) SetDurables(subs []meshtype.SubscriptionState) {
 	f.unrouted = map[string]int{}
 	for i := range subs {
 		if d := subs[i].Durable; d != nil && d.Waiting > 0 && IsWebhooks(&subs[i]) {
@@ -152,7 +153,7 @@ func (f *Facts) SetDurables(subs []mesh.SubscriptionState) {
 
 // ServedInTurn returns the consumers whose events wait in an outbox for their tenant's turn. The health of their
 // subscription counts these events.
-func ServedInTurn(subs []mesh.SubscriptionState) map[string]bool {
+func ServedInTurn(subs []meshtype.SubscriptionState) map[string]bool {
 	consumers := map[string]bool{}
 	for _, s := range subs {
 		if s.Durable != nil && s.Durable.FairQueue != nil {
@@ -165,7 +166,7 @@ func ServedInTurn(subs []mesh.SubscriptionState) map[string]bool {
 }
 
 // IsWebhooks reports whether the role webhook runs a subscription: it is that of an endpoint, or a router.
-func IsWebhooks(sub *mesh.SubscriptionState) bool {
+func IsWebhooks(sub *meshtype.SubscriptionState) bool {
 	_, isEndpoint := endpoints.IDOf(sub.Name)
 	return isEndpoint || endpoints.IsRouter(sub)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
@@ -112,7 +112,7 @@ func (h *Health) Find(states ...string) (_ Condition, found bool) {
 }
 
 // Of returns the health of a subscription.
-func (f *Facts) Of(sub *mesh.SubscriptionState) Health {
+func (f *Facts) Of(sub *meshtype.SubscriptionState) Health {
 	s := f.subject(sub)
 	h := Health{Retrying: s.failures.Retrying, Exhausted: s.failures.Exhausted, Waiting: s.waiting, OldestAt: s.ages.oldest}
 	if !sub.Exists() {
@@ -125,7 +125,7 @@ func (f *Facts) Of(sub *mesh.SubscriptionState) Health {
 
 // OfUnlisted returns the health of a subscription that is too new for the facts, or that NATS has failed to list.
 func (f *Facts) OfUnlisted(name string) Health {
-	s := &subject{Facts: f, sub: &mesh.SubscriptionState{Name: name}, failures: f.Failures[name]}
+	s := &subject{Facts: f, sub: &meshtype.SubscriptionState{Name: name}, failures: f.Failures[name]}
 	s.exhaustion()
 	s.retries()
 	s.doubt()
@@ -133,7 +133,7 @@ func (f *Facts) OfUnlisted(name string) Health {
 }
 
 // All returns the health of each subscription, by name.
-func (f *Facts) All(subs []mesh.SubscriptionState) map[string]Health {
+func (f *Facts) All(subs []meshtype.SubscriptionState) map[string]Health {
 	all := make(map[string]Health, len(subs))
 	for i := range subs {
 		if _, twice := all[subs[i].Name]; !twice || subs[i].Durable != nil {

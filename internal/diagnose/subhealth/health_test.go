@@ -11,8 +11,8 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook"
 )
@@ -22,7 +22,7 @@ var now = time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 // A scene is one subscription that works, until facts are changed.
 type scene struct {
 	Facts
-	sub     mesh.SubscriptionState
+	sub     meshtype.SubscriptionState
 	process roster.Process
 	queue   Queue
 	state   webhook.State
@@ -32,12 +32,12 @@ type scene struct {
 func newScene(name string, queued bool) *scene {
 	s := &scene{
 		Facts:   Facts{Now: now, Failures: map[string]Failures{}, Emptying: map[string]bool{}},
-		sub:     mesh.SubscriptionState{Name: name, Kind: mesh.KindOwner, Consumers: []string{"mail"}, Durable: &mesh.Durable{Name: name, Subscription: name, Created: now, AckedAt: now}},
+		sub:     meshtype.SubscriptionState{Name: name, Kind: meshtype.KindOwner, Consumers: []string{"mail"}, Durable: &meshtype.Durable{Name: name, Subscription: name, Created: now, AckedAt: now}},
 		process: roster.Process{Instance: "shop-7", SeenAt: now, Subscriptions: []roster.SubscriptionInfo{{Name: name}}},
 	}
 	if queued {
 		s.sub.Durable = nil
-		s.sub.Queue = &mesh.Queue{}
+		s.sub.Queue = &meshtype.Queue{}
 	}
 	return s
 }
@@ -188,7 +188,7 @@ func TestSubscriberIsNotHealthyWithoutEvidence(t *testing.T) {
 }
 
 func TestProcessesThatKeepDyingAreACrashLoop(t *testing.T) {
-	sub := &mesh.SubscriptionState{Name: "mail", Durable: &mesh.Durable{Pending: 9, Waiting: 1}}
+	sub := &meshtype.SubscriptionState{Name: "mail", Durable: &meshtype.Durable{Pending: 9, Waiting: 1}}
 	for apart, want := range map[time.Duration]string{10 * time.Second: Crashing, time.Millisecond: Healthy} {
 		var processes []roster.Process
 		for i := range time.Duration(3) {
@@ -204,7 +204,7 @@ func TestProcessesThatKeepDyingAreACrashLoop(t *testing.T) {
 }
 
 func TestEndpointThatIsTooFullToPullIsNotWithoutAProcess(t *testing.T) {
-	full := &mesh.SubscriptionState{Name: "hook_1", Durable: &mesh.Durable{Pending: 17, AckPending: 33}}
+	full := &meshtype.SubscriptionState{Name: "hook_1", Durable: &meshtype.Durable{Pending: 17, AckPending: 33}}
 	for listed, want := range map[string]string{"hook_2": Healthy, "mail": NoProcess} {
 		f := Facts{Now: now, Endpoints: map[string][]Endpoint{}}
 		f.SetProcesses([]roster.Process{{SeenAt: now, Subscriptions: []roster.SubscriptionInfo{{Name: listed}}}})
@@ -215,9 +215,9 @@ func TestEndpointThatIsTooFullToPullIsNotWithoutAProcess(t *testing.T) {
 }
 
 func TestStallAtTheLimitOfUnackedMessagesNamesIt(t *testing.T) {
-	d := &mesh.Durable{Name: "mail", Pending: 5, AckPending: 10, AtAckLimit: true, Waiting: 1}
+	d := &meshtype.Durable{Name: "mail", Pending: 5, AckPending: 10, AtAckLimit: true, Waiting: 1}
 	f := &Facts{Now: now, Oldest: Oldest{"mail": {ages: ages{oldest: now.Add(-2 * time.Minute)}, durable: *d}}}
-	h := f.Of(&mesh.SubscriptionState{Name: "mail", Durable: d})
+	h := f.Of(&meshtype.SubscriptionState{Name: "mail", Durable: d})
 	if c, _ := h.Find(Stalled); !strings.Contains(c.Remedy, "max_ack_pending") {
 		t.Errorf("got %+v", h)
 	}

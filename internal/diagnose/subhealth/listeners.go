@@ -3,7 +3,7 @@ package subhealth
 import (
 	"slices"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
 )
@@ -23,7 +23,7 @@ type Subscribers struct {
 }
 
 // Subscribers prepares the verdicts. All listeners share one subscriber, which their router owns.
-func (f *Facts) Subscribers(subs []mesh.SubscriptionState, listeners []Listener) Subscribers {
+func (f *Facts) Subscribers(subs []meshtype.SubscriptionState, listeners []Listener) Subscribers {
 	all := Subscribers{subscriptions: f.All(subs), listeners: map[string]Health{}}
 	for i := range listeners {
 		l := &listeners[i]

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
@@ -37,12 +38,12 @@ type Oldest map[string]oldest
 
 type oldest struct {
 	ages
-	durable   mesh.Durable // its state when the ages were read
+	durable   meshtype.Durable // its state when the ages were read
 	checkedAt time.Time
 }
 
 // of returns the ages for a durable that has waiting messages. If it has moved since, they are too high.
-func (all Oldest) of(d *mesh.Durable) ages {
+func (all Oldest) of(d *meshtype.Durable) ages {
 	o := all[d.Name]
 	if !o.durable.Created.Equal(d.Created) {
 		return ages{}
@@ -63,9 +64,9 @@ const (
 
 // ReadOldest reads the ages of each subscription's waiting messages. With the previous result, it asks only about
 // subscriptions that have stalled since, or that work off a backlog. It marks what it cannot read in time.
-func ReadOldest(ctx context.Context, m *mesh.Mesh, subs []mesh.SubscriptionState, previous Oldest) Oldest {
+func ReadOldest(ctx context.Context, m *mesh.Mesh, subs []meshtype.SubscriptionState, previous Oldest) Oldest {
 	all, now := Oldest{}, m.Now()
-	var unread []*mesh.Durable
+	var unread []*meshtype.Durable
 	for i := range subs {
 		d := subs[i].Durable
 		if subs[i].Lag() == 0 {
@@ -90,14 +91,14 @@ func ReadOldest(ctx context.Context, m *mesh.Mesh, subs []mesh.SubscriptionState
 		}
 		all[d.Name] = o
 	}
-	slices.SortStableFunc(unread, func(a, b *mesh.Durable) int { return all[a.Name].checkedAt.Compare(all[b.Name].checkedAt) }) // so that each gets its turn
+	slices.SortStableFunc(unread, func(a, b *meshtype.Durable) int { return all[a.Name].checkedAt.Compare(all[b.Name].checkedAt) }) // so that each gets its turn
 	if err := all.read(ctx, m, unread); err != nil {
 		m.Logger().Debug().Err(err).Msg("cannot read the age of waiting events")
 	}
 	return all
 }
 
-func (all Oldest) read(ctx context.Context, m *mesh.Mesh, durables []*mesh.Durable) error {
+func (all Oldest) read(ctx context.Context, m *mesh.Mesh, durables []*meshtype.Durable) error {
 	if len(durables) == 0 {
 		return nil
 	}
@@ -124,7 +125,7 @@ func (all Oldest) read(ctx context.Context, m *mesh.Mesh, durables []*mesh.Durab
 
 // readAges takes the backlog's age from the first undelivered message. If all are delivered, NATS does not tell which
 // are acked, so it takes the newest.
-func readAges(ctx context.Context, stream jetstream.Stream, d *mesh.Durable) (a ages, err error) {
+func readAges(ctx context.Context, stream jetstream.Stream, d *meshtype.Durable) (a ages, err error) {
 	if a.oldest, err = firstStored(ctx, stream, d.Filters, d.AckFloor+1); err != nil {
 		return a, err
 	}

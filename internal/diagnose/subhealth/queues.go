@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 )
@@ -18,7 +19,7 @@ type Queues struct {
 
 // A Queue is the state of one endpoint's queue.
 type Queue struct {
-	mesh.Queue
+	meshtype.Queue
 	Waiting int // including the events that found it full
 	Gaps    []hookqueue.Gap
 	ages    ages
@@ -74,13 +75,13 @@ func QueuesUnserved(ctx context.Context, m *mesh.Mesh) (bool, error) {
 }
 
 // Subscription returns a queue as a subscription.
-func (q Queues) Subscription(name string) *mesh.SubscriptionState {
+func (q Queues) Subscription(name string) *meshtype.SubscriptionState {
 	queue := q.ByName[name].Queue
-	return &mesh.SubscriptionState{Name: name, Kind: mesh.KindQueue, Consumers: queue.Consumers, Queue: &queue}
+	return &meshtype.SubscriptionState{Name: name, Kind: meshtype.KindQueue, Consumers: queue.Consumers, Queue: &queue}
 }
 
 // After returns subs followed by the queues.
-func (q Queues) After(subs []mesh.SubscriptionState) []mesh.SubscriptionState {
+func (q Queues) After(subs []meshtype.SubscriptionState) []meshtype.SubscriptionState {
 	all := slices.Clip(subs)
 	for _, name := range slices.Sorted(maps.Keys(q.ByName)) {
 		all = append(all, *q.Subscription(name))

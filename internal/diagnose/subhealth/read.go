@@ -15,10 +15,12 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -30,7 +32,7 @@ import (
 type Sources struct {
 	Mesh *mesh.Mesh
 	// Failures spares Read a scan of the failure records. It may be nil.
-	Failures *mesh.View
+	Failures *view.View
 	// DB has its outbox's postponed events, and the errors of processes that cannot reach NATS. It may be nil.
 	DB     *pgxpool.Pool
 	Schema outbox.Schema
@@ -40,7 +42,7 @@ type Sources struct {
 
 // Read gathers the facts about subs. It counts failure records, so it misses the failed events from before a lost
 // store, and the postponed events of any outbox but that of DB.
-func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Facts {
+func Read(ctx context.Context, from Sources, subs []meshtype.SubscriptionState) *Facts {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(from.Timeout, 5*time.Second))
 	defer cancel()
 	m := from.Mesh
@@ -96,7 +98,7 @@ func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Fac
 	read("postponed events", func() (err error) {
 		postponed, err = failureRows(ctx, from)
 		// Events are held only behind a failed row or a message, so an idle mesh is spared the query.
-		if err != nil || len(postponed) > 0 || slices.ContainsFunc(subs, func(s mesh.SubscriptionState) bool { return s.Lag() > 0 }) {
+		if err != nil || len(postponed) > 0 || slices.ContainsFunc(subs, func(s meshtype.SubscriptionState) bool { return s.Lag() > 0 }) {
 			read("held events", func() (err error) {
 				f.Held, err = readHeld(ctx, from)
 				return err
@@ -116,11 +118,11 @@ func (f *Facts) readFailures(ctx context.Context, from Sources) (err error) {
 		return err
 	}
 	f.Failures = map[string]Failures{}
-	return meshaccess.Engine(from.Mesh).Ledger.EachRecord(ctx, func(r *mesh.Record, _ uint64) {
+	return engine.Of(from.Mesh).Ledger.EachRecord(ctx, func(r *meshtype.Record, _ uint64) {
 		n := f.Failures[r.Subscription]
-		if r.Status == mesh.RecordFailed && r.Exhausted {
+		if r.Status == meshtype.RecordFailed && r.Exhausted {
 			n.Exhausted++
-		} else if r.Status == mesh.RecordFailed {
+		} else if r.Status == meshtype.RecordFailed {
 			n.Retrying++
 			n.NoteRetrying(r.ErrorCode, r.CreatedAt)
 			n.Overtime.Add(r)
@@ -147,13 +149,13 @@ func failureRows(ctx context.Context, from Sources) ([]outbox.FailureGroup, erro
 }
 
 // addPostponed adds the events that wait in their rows, as far as they outnumber those whose records say so.
-func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.SubscriptionState) {
+func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []meshtype.SubscriptionState) {
 	inRows, planned := map[string]int{}, map[string]int{}
 	for _, g := range groups {
 		if g.Postponed == 0 {
 			continue
 		}
-		owns := func(s mesh.SubscriptionState) bool {
+		owns := func(s meshtype.SubscriptionState) bool {
 			return s.Durable != nil && slices.Contains(s.Consumers, g.Consumer)
 		}
 		if i := slices.IndexFunc(subs, owns); i >= 0 {
@@ -177,10 +179,10 @@ func isMissingOrDenied(err error) bool {
 }
 
 // CountFailures counts the failure records in a view. If the view is stale, it also returns an error.
-func CountFailures(view *mesh.View) (map[string]Failures, error) {
+func CountFailures(view *view.View) (map[string]Failures, error) {
 	all := map[string]Failures{}
 	overtime := view.Overtime()
-	groups, fresh := view.GroupsBeside(mesh.RecordFilter{Status: mesh.RecordFailed}, nil)
+	groups, fresh := view.GroupsBeside(meshtype.RecordFilter{Status: meshtype.RecordFailed}, nil)
 	for _, g := range groups {
 		n := all[g.Subscription]
 		n.Retrying += g.Retryable
@@ -213,7 +215,7 @@ func (f *Facts) readEndpoints(ctx context.Context, m *mesh.Mesh) error {
 
 // ErrorsInNATS returns the reports of failing processes that reach NATS.
 func ErrorsInNATS(ctx context.Context, m *mesh.Mesh) ([]lasterror.Report, error) {
-	return lasterror.InNATS(ctx, meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now())
+	return lasterror.InNATS(ctx, engine.Of(m).Registry.Checkpoints.Bucket, m.Now())
 }
 
 // ErrorsInTable returns the reports of failing processes that reach only Postgres. It finds none without a pool, the
@@ -245,7 +247,7 @@ func NoRelayRuns(ctx context.Context, m *mesh.Mesh) (bool, error) {
 		if err := retry.Sleep(ctx, look*pause); err != nil {
 			return false, err
 		}
-		readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+		readers, err := engine.Of(m).Registry.OutcomeReaders(ctx)
 		if err != nil || slices.ContainsFunc(readers, func(r registry.OutcomeReader) bool { return r.Waiting > 0 }) {
 			return false, err
 		}

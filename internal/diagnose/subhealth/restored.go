@@ -7,14 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
 // ReadLosses returns the losses of restored databases that are not repaired yet, by subscription.
 func ReadLosses(ctx context.Context, m *mesh.Mesh) (map[string][]*marks.Loss, error) {
-	all, err := marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Losses(ctx)
+	all, err := marks.In(engine.Of(m).Registry.Checkpoints.Bucket, m.Now).Losses(ctx)
 	losses := map[string][]*marks.Loss{}
 	for _, l := range all.List {
 		if l.Alarming() || l.Waits {
@@ -26,7 +26,7 @@ func ReadLosses(ctx context.Context, m *mesh.Mesh) (map[string][]*marks.Loss, er
 
 // ReadRewinds returns what is known of the databases that may lack commits.
 func ReadRewinds(ctx context.Context, m *mesh.Mesh) (marks.Rewinds, error) {
-	return marks.In(meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Now).Rewinds(ctx)
+	return marks.In(engine.Of(m).Registry.Checkpoints.Bucket, m.Now).Rewinds(ctx)
 }
 
 // A RewoundOutbox has lost commits, and no operator has looked at its vanished events yet.

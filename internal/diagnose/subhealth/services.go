@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/mesh"
 )
 
 // services is what the roster says about services.
@@ -42,7 +42,7 @@ func servicesOf(processes []roster.Process, now time.Time) services {
 
 // ServiceOf returns the service that runs a subscription, or ran it last. It returns "" if neither a listed process nor
 // the checkpoint names one.
-func (f *Facts) ServiceOf(sub *mesh.SubscriptionState) string {
+func (f *Facts) ServiceOf(sub *meshtype.SubscriptionState) string {
 	remembered := ""
 	if sub.Floor != nil {
 		remembered = sub.Floor.Service

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -22,7 +23,7 @@ type Sources struct {
 }
 
 // AddDetails adds settings, pace, the tenants in its slots, blocked and held aggregates and hung handlers to the result of [Of].
-func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, blocked []mesh.BlockedKey, processes []roster.Process) (err error) {
+func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *meshtype.SubscriptionState, blocked []meshtype.BlockedKey, processes []roster.Process) (err error) {
 	sub.BlockedKeys = BlockedKeys(blocked, MaxBlocked)
 	sub.BlockedAggregates = blockedAggregates(blocked)
 	s.addHeld(ctx, sub)
@@ -72,14 +73,14 @@ func (s Sources) addHeld(ctx context.Context, sub *client.Subscription) {
 const MaxBlocked = 1000
 
 // BlockedKeys names up to limit aggregates as type/id.
-func BlockedKeys(blocked []mesh.BlockedKey, limit int) (keys []string) {
+func BlockedKeys(blocked []meshtype.BlockedKey, limit int) (keys []string) {
 	for i := range min(len(blocked), limit) {
 		keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
 	}
 	return keys
 }
 
-func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregate) {
+func blockedAggregates(blocked []meshtype.BlockedKey) (list []client.BlockedAggregate) {
 	for i := range min(len(blocked), MaxBlocked) {
 		b := &blocked[i]
 		list = append(list, client.BlockedAggregate{AggregateType: b.AggregateType, AggregateId: b.AggregateID, EventId: b.Head.EventID, Since: b.Since.UTC()})

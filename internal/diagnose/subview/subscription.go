@@ -5,11 +5,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // Of describes what NATS stores about a subscription. parked counts the retrying messages by subscription, and may be nil.
-func Of(s *mesh.SubscriptionState, parked map[string]int) client.Subscription {
+func Of(s *meshtype.SubscriptionState, parked map[string]int) client.Subscription {
 	to := client.Subscription{Name: s.Name, Kind: client.SubscriptionKind(s.Kind), Consumers: s.Consumers}
 	if to.Consumers == nil {
 		to.Consumers = []string{}
@@ -45,7 +45,7 @@ func Of(s *mesh.SubscriptionState, parked map[string]int) client.Subscription {
 }
 
 // PausedBy returns who has paused a subscription, or "".
-func PausedBy(sub *mesh.SubscriptionState) string {
+func PausedBy(sub *meshtype.SubscriptionState) string {
 	if sub.Durable == nil || !sub.Durable.Paused || sub.Floor == nil {
 		return ""
 	}

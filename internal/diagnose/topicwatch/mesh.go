@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
@@ -116,8 +117,8 @@ func (m *Mesh) AwaitingEmptying(consumers []string) (waiting []string) {
 }
 
 // Problems returns the problems of all subscribers, sorted by consumer.
-func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now time.Time) (problems []Problem) {
-	owners := map[string]mesh.Durable{}
+func (m *Mesh) Problems(durables []meshtype.Durable, processes []roster.Process, now time.Time) (problems []Problem) {
+	owners := map[string]meshtype.Durable{}
 	for _, d := range durables {
 		for _, consumer := range d.Consumers {
 			owners[consumer] = d
@@ -154,7 +155,7 @@ type subscriber struct {
 	subscribers.Subscriber
 	mesh    *Mesh
 	now     time.Time
-	owner   mesh.Durable              // the durable of the consumer's owner; zero if there is none
+	owner   meshtype.Durable          // the durable of the consumer's owner; zero if there is none
 	running []roster.SubscriptionInfo // the owning subscription, as each running process reports it
 }
 

@@ -12,11 +12,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -138,7 +138,7 @@ func (m *Mesh) publishesInstead(source, eventType string, written time.Time) boo
 
 // WrittenOnly returns a problem for each consumer that handles a published type without subscribing to it, unless some
 // service may write the type for it. None does if the route is unwritten, or its subscription has never had an event.
-func (m *Mesh) WrittenOnly(durables []mesh.Durable, processes []roster.Process, unwritten map[Route]bool) (problems []Problem) {
+func (m *Mesh) WrittenOnly(durables []meshtype.Durable, processes []roster.Process, unwritten map[Route]bool) (problems []Problem) {
 	if advice.WrittenOnly.Ignored() {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/tenant"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // CodeClash is the error code of an event whose key another action has had. It is stored in rows and records.
@@ -31,7 +31,7 @@ func RepeatOf(message string) string {
 
 // ID returns an opaque name that an event keeps if its handler writes it again. It is "" for an event without a key or a
 // cause. Partners store it, so it must not change.
-func ID(e *event.Event) string {
+func ID(e *mesh.Event) string {
 	if e.IdempotencyKey == "" || e.Cause == "" {
 		return ""
 	}
@@ -40,7 +40,7 @@ func ID(e *event.Event) string {
 
 // WebhookKey is [ID], but also names an event that has a key and no cause. A client that repeats its request sends the same
 // payload. Handlers go by ID, because the names of their events depend on it.
-func WebhookKey(e *event.Event) string {
+func WebhookKey(e *mesh.Event) string {
 	if e.IdempotencyKey == "" || e.Cause != "" {
 		return ID(e)
 	}
@@ -64,7 +64,7 @@ const (
 func sum(data []byte) Digest { return Digest(crc32.ChecksumIEEE(data) & sumMask) }
 
 // DigestOf returns the digest of a delivered event.
-func DigestOf(e *event.Event) Digest {
+func DigestOf(e *mesh.Event) Digest {
 	return outboxPart(e.Source) | sum([]byte(e.Cause))<<sumBits | sum(e.Payload)
 }
 

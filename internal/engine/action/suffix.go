@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // Header holds the [Suffix] in the context of a replayed clash, and in everything that follows from its run. It is stored.
@@ -27,7 +27,7 @@ const (
 
 // SuffixOf returns the suffix of a clash. id is the one that all copies of a published event share, so that their handlers
 // still drop each other's repeats. An event that a handler writes again after a restore keeps its suffix.
-func SuffixOf(e *event.Event, id string) Suffix {
+func SuffixOf(e *mesh.Event, id string) Suffix {
 	name := []byte(e.Cause)
 	if e.Cause == "" {
 		name = append([]byte(id), e.Payload...) // a command's id comes from its key
@@ -54,7 +54,7 @@ func (s Suffix) Append(name string) string {
 
 // Key returns an idempotency key with the suffix. It leaves a key alone that has it already, or is invalid.
 func (s Suffix) Key(key string) string {
-	if s == "" || event.ValidateKey(key) != nil || strings.Contains(key, suffixMark+string(s)) {
+	if s == "" || mesh.ValidateKey(key) != nil || strings.Contains(key, suffixMark+string(s)) {
 		return key
 	}
 	return Stem(key) + string(s)

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"jetmesh/internal/diagnose/lasterror"
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
@@ -24,7 +24,7 @@ type Keeper struct {
 	Bucket       *kv.Bucket
 	Lists        *Lists
 	Subscription string
-	Routes       map[string]sibling.Database // by "consumer type"
+	Routes       map[string]handlerdb.Database // by "consumer type"
 
 	verdict atomic.Pointer[verdict]
 	homes   map[string]bool // of the databases on which the process was admitted
@@ -143,7 +143,7 @@ func (k *Keeper) identify(ctx context.Context) (databases []*Database, err error
 
 // judgeUnidentified decides for a database that could handle events, but lacks a migration or a grant (SQLSTATE class 42).
 // It may run the subscription while no other database is bound to it.
-func (k *Keeper) judgeUnidentified(ctx context.Context, db sibling.Database, cause error) error {
+func (k *Keeper) judgeUnidentified(ctx context.Context, db handlerdb.Database, cause error) error {
 	var refusal interface{ SQLState() string }
 	if !errors.As(cause, &refusal) || !strings.HasPrefix(refusal.SQLState(), "42") {
 		return nil

@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/mesh"
 )
 
 func TestVersionsAreComparedAsNumbers(t *testing.T) {
@@ -43,7 +42,7 @@ func TestUnreachableServerIsToldFromOneThatRefuses(t *testing.T) {
 	for err, want := range map[error]bool{
 		&jetstream.APIError{ErrorCode: codeNotAvailable}: true, &jetstream.APIError{ErrorCode: codeNotClustered}: false, &meshtype.UnansweredError{}: true,
 		jetstream.ErrNoStreamResponse: true, jetstream.ErrStreamNotFound: false,
-		context.DeadlineExceeded: true, context.Canceled: false, errors.New("x"): false, &meshtype.TopologyError{}: false, &event.FieldError{}: false,
+		context.DeadlineExceeded: true, context.Canceled: false, errors.New("x"): false, &meshtype.TopologyError{}: false, &mesh.FieldError{}: false,
 	} {
 		if got := Unreachable(fmt.Errorf("wrapped: %w", err)); got != want {
 			t.Errorf("%v: %v", err, got)
@@ -51,24 +50,6 @@ func TestUnreachableServerIsToldFromOneThatRefuses(t *testing.T) {
 	}
 	if Unreachable(nil) {
 		t.Error("nil is unreachable")
-	}
-}
-
-// The wall clock of a process may be wrong by hours, and jump: times that processes compare are the server's.
-func TestClockFollowsTheServerAndNotTheWall(t *testing.T) {
-	var c clock
-	if d := time.Since(c.now()); d < 0 || d > time.Minute {
-		t.Errorf("before the server spoke it is %s off", d)
-	}
-	said := time.Now().Add(-time.Hour)
-	c.set(said)
-	c.set(time.Time{}) // an answer without a time
-	first := c.now()
-	if d := first.Sub(said); d < 0 || d > time.Minute {
-		t.Errorf("%s after the server spoke", d)
-	}
-	if second := c.now(); second.Before(first) {
-		t.Error("it goes backwards")
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
 )
 
 // In a cluster every stream, every durable and JetStream itself has a leader. When its server is

@@ -11,14 +11,14 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // OnDenied calls fn, until stop is called, with every permission error on the mesh's
 // connection. fn reports whether it handles the error, and must return soon.
 // The errors may come from other users of the same connection.
-func (b *Bus) OnDenied(fn func(*meshtype.PermissionError) bool) (stop func()) {
-	return b.JS.OnDenied(func(d *natsconn.Denial) bool { return fn((*meshtype.PermissionError)(d)) })
+func (b *Bus) OnDenied(fn func(*mesh.PermissionError) bool) (stop func()) {
+	return b.JS.OnDenied(func(d *natsconn.Denial) bool { return fn((*mesh.PermissionError)(d)) })
 }
 
 // denialLogInterval is the minimum time between log entries of [Bus.LogDenials].
@@ -29,7 +29,7 @@ func (b *Bus) LogDenials(seen func()) (stop func()) {
 	var mu sync.Mutex
 	var last time.Time
 	return b.JS.OnUnhandled(func(d *natsconn.Denial) bool {
-		e := (*meshtype.PermissionError)(d)
+		e := (*mesh.PermissionError)(d)
 		if !wire.MentionsMesh(b.Names, e.Subject) && !e.Inbox {
 			return false
 		}
@@ -47,7 +47,7 @@ func (b *Bus) LogDenials(seen func()) (stop func()) {
 // LogFault starts a log entry for a failure that will be retried. A permission error needs an operator, so it is logged
 // as an error with its subject. Other failures are warnings.
 func LogFault(log zerolog.Logger, err error) *zerolog.Event {
-	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) {
+	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
 	}
 	return logging.Retry(log, err)

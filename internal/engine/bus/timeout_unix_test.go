@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/testkit/natstest"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A server that dies, or hangs, owes answers for ever. The client leaves it at that for an ordered consumer.
@@ -23,10 +23,11 @@ func TestRequestsWithoutDeadlineEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	b, err := New(nc, meshtype.Names{}, Config{Logger: zerolog.Nop()})
+	m, err := mesh.New(nc, mesh.Config{Logger: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
+	b := New(m)
 	s, err := b.JS.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LIST"})
 	if err != nil {
 		t.Fatal(err)

@@ -3,19 +3,18 @@ package check
 import (
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // Errorf returns a [event.FieldError]. Its reason continues a sentence that begins with the field.
 func Errorf(field, format string, args ...any) error {
-	return &event.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
+	return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }
 
 // Consumer checks the name of a consumer.
@@ -42,24 +41,21 @@ func fieldError(field, reason string) error {
 	if reason == "" {
 		return nil
 	}
-	return &event.FieldError{Field: field, Reason: reason}
+	return &mesh.FieldError{Field: field, Reason: reason}
+}
+
+// Wait checks the setting of a wait that can be turned off.
+func Wait(field string, setting time.Duration) error {
+	return fieldError(field, bounds.BadWait(setting))
+}
+
+// Tenant checks the Tenant of a [mesh.Defaults].
+func Tenant(header string) error {
+	return fieldError("defaults.tenant", bounds.BadTenantHeader(header))
 }
 
 // Logger returns the logger of a config with the fields Logger and Slog. It is unset if both are.
 func Logger(log zerolog.Logger, to *slog.Logger) (zerolog.Logger, error) {
-	switch {
-	case to == nil:
-		return log, nil
-	case !logging.IsZero(log):
-		return log, Errorf("slog", "and Logger are both set: set only one")
-	}
-	return logging.FromSlog(to), nil
-}
-
-// Domain checks the name of a JetStream domain, which becomes one token of a subject. It may be empty.
-func Domain(name string) error {
-	if strings.ContainsAny(name, ".*> ") || bounds.HasControl(name) || len(name) > 255 {
-		return Errorf("domain", "must be one word without dots or wildcards, like `domain` in the hub's jetstream block, not %q", bounds.Clip(name, 40))
-	}
-	return nil
+	log, reason := logging.Either(log, to)
+	return log, fieldError("slog", reason)
 }

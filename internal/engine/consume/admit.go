@@ -12,10 +12,10 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh"
 )
 
 // This file has the first phase of a delivery: every check and wait before its handler starts.
@@ -54,7 +54,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 // it while its consumer had no owner. The row then sends it again.
 func (d *delivery) shouldSkip() bool {
 	a := &d.r.sub.assigned
-	return d.msg.Headers().Get(sibling.HeaderUnowned) != "" || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))
+	return d.msg.Headers().Get(wire.HeaderUnowned) != "" || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))
 }
 
 // admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
@@ -227,7 +227,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 			return false
 		}
 		if rec.Starts >= crashLoopStarts {
-			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
+			f := invoke.Failed(mesh.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
 			d.settle(ctx, f)
 			return false
@@ -379,7 +379,7 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 
 // runsAlone reports whether the event has timed out before or may kill its process. Either would harm a whole batch.
 func (d *delivery) runsAlone() bool {
-	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
+	return d.record != nil && (d.record.ErrorCode == mesh.CodeTimeout || d.record.Starts > crashSuspectStarts)
 }
 
 // putBack returns a message whose handler did not start.

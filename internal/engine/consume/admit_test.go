@@ -6,7 +6,7 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // A delivery that stayed active would keep an ordered subscription from ending its next takeover.
@@ -14,7 +14,7 @@ func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
 	t.Parallel()
 	pool := newPool(t)
 	r := newRunner(pool, &Subscription{Name: "orders"})
-	d := &delivery{r: r, event: event.Event{ID: "e1"}}
+	d := &delivery{r: r, event: mesh.Event{ID: "e1"}}
 	r.slots.keepAliveLocked(d)
 	ended, end := context.WithCancel(t.Context())
 	end()

@@ -6,14 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/gather"
-	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/obs/spans"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // Batches holds the settings of a subscription that has a handler for batches. Its runner has a slot for each event,
@@ -53,14 +52,14 @@ func (r *runner) newGatherer() *gather.Gatherer {
 			}
 			now := int64(time.Since(r.began))
 			next := warnAgain.Load()
-			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && invoke.Postponement(result.Err) == nil
+			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && mesh.Postponement(result.Err) == nil
 			if failed && split && now >= next && warnAgain.CompareAndSwap(next, now+int64(splitWarnInterval)) {
 				r.log.Warn().Int("events", len(seats)).Str("error", bounds.Clip(result.Err.Error(), bounds.MaxErrorText)).
 					Msg("a batch failed and was split to find the event at fault")
 			}
 			if span != nil {
 				if failed {
-					spans.Fail(span, result.Err, event.CodeError)
+					spans.Fail(span, result.Err, mesh.CodeError)
 				}
 				span.End()
 			}

@@ -8,12 +8,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A starting process binds up to maxBinds subscriptions at once. Later it binds at most maxRebinds at once: each bind
@@ -246,7 +246,7 @@ func (r *runner) storeService(ctx context.Context) {
 
 // storeRetryLimit stores the subscription's retry limit in NATS if it has changed, so that operators can see it.
 func (r *runner) storeRetryLimit(ctx context.Context) {
-	want := r.sub.retries(new(event.Event))
+	want := r.sub.retries(new(mesh.Event))
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, floors.Retries.Key(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want

@@ -10,18 +10,17 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/internal/message/cloudevent"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // This file has the second phase of a delivery: the call of its handler, and the watch over that call.
@@ -38,11 +37,11 @@ func (d *delivery) call(handlers context.Context) {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
 		return
 	}
-	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == sibling.CodeCommittedEarly {
-		handlers = sibling.AfterEarlyCommit(handlers)
+	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == invoke.CodeCommittedEarly {
+		handlers = handlerdb.AfterEarlyCommit(handlers)
 	}
 	if d.overridesClash() && d.ownKeyHasClashed() {
-		handlers = sibling.DespiteNote(handlers)
+		handlers = handlerdb.DespiteNote(handlers)
 	}
 	d.runSuffix = d.suffix()
 	handlers, h = d.withFunction(handlers, h)
@@ -62,11 +61,16 @@ func (d *delivery) call(handlers context.Context) {
 	cause := lineage.Cause{ID: d.event.ID, Action: cmp.Or(d.flowKey(), action.ID(d.shown()))}
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(d.withSuffix(lineage.Handling(running, cause, d)))))
 	defer d.finishRun()
+	call := &d.firstCall
+	if call.Event != nil { // a goroutine of the earlier run may still use it
+		call = new(Call)
+	}
+	*call = Call{
+		Event: d.shown(), Subscription: d.r.sub.Name, Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(),
+		clock: d.r.pool.bus, log: &d.r.log, note: &d.note, stopping: d.r.stopping, publishedAt: d.publishedAt(), held: d,
+	}
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
-		err := h(ctx, Call{
-			Event: d.shown(), Subscription: d.r.sub.Name, Clock: d.r.pool.bus, Log: &d.r.log,
-			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
-		})
+		err := h(ctx, call)
 		lineage.Returned(ctx, err)
 		if earlier := d.repeat.Swap(nil); earlier != nil && err == nil {
 			return d.checkRepeat(ctx, earlier)
@@ -83,7 +87,7 @@ func (d *delivery) call(handlers context.Context) {
 
 // flowKey returns the key of a flow's request, unless it could not stand in a tracestate.
 func (d *delivery) flowKey() string {
-	key := d.event.Headers[sibling.FlowKeyHeader]
+	key := d.event.Headers[wire.FlowKeyHeader]
 	if len(key) > bounds.MaxConsumer || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '=' }) {
 		return ""
 	}
@@ -92,11 +96,11 @@ func (d *delivery) flowKey() string {
 
 // tooLarge returns a permanent failure if e is a stand-in for an event whose payload was too large to cross a leaf
 // node's link. It returns nil for any other event.
-func (pool *Pool) tooLarge(e *event.Event) *invoke.Failure {
+func (pool *Pool) tooLarge(e *mesh.Event) *invoke.Failure {
 	if e.ContentType != cloudevent.WithheldContentType {
 		return nil
 	}
-	f := invoke.Failed(event.CodeTooLarge, "the event does not fit the max_payload of leaf node %s, %d bytes: raise it to one and a half times the hub's, and replay the event",
+	f := invoke.Failed(mesh.CodeTooLarge, "the event does not fit the max_payload of leaf node %s, %d bytes: raise it to one and a half times the hub's, and replay the event",
 		pool.bus.Conn.ConnectedServerName(), pool.bus.Conn.MaxPayload())
 	f.Permanent = true
 	return f
@@ -188,7 +192,7 @@ func (d *delivery) meterRun() {
 // timeout that still counts, because a handler that is always a little slow would otherwise exhaust its events.
 func (d *delivery) doubtSuccess(handlers context.Context) {
 	if handlers.Err() != nil {
-		d.failure = invoke.Failed(event.CodeError, "the handler was cancelled")
+		d.failure = invoke.Failed(mesh.CodeError, "the handler was cancelled")
 		return
 	}
 	if time.Since(d.startedAt) >= d.r.sub.Timeout && len(d.r.sub.Databases) == 0 {
@@ -229,7 +233,7 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 func (d *delivery) Origin() lineage.Origin {
 	e := d.shown()
 	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
-	return lineage.Origin{ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
+	return lineage.Origin{ID: cmp.Or(e.Headers[mesh.PublishedIDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
 }
 
 // Header serves [lineage.Header].
@@ -300,7 +304,7 @@ func (d *delivery) reportWorking(now time.Time) {
 	if d.settling || d.event.Source == "" || d.deadline.Load() != limit {
 		return
 	}
-	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
+	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &wire.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
 	if d.r.pool.outcomes.tryAdd(settlement{source: d.event.Source, outcome: o}) { // otherwise the next tick tries again
 		d.reportedWorking = true
 	}
@@ -356,6 +360,6 @@ func (d *delivery) abandon(handlers context.Context) {
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
 	go func() {
 		defer d.r.running.Done()
-		d.settle(handlers, invoke.Failed(event.CodeTimeout, "handler did not return within its Timeout of %s and ignores its context", d.r.sub.Timeout))
+		d.settle(handlers, invoke.Failed(mesh.CodeTimeout, "handler did not return within its Timeout of %s and ignores its context", d.r.sub.Timeout))
 	}()
 }

@@ -8,12 +8,11 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 const cancelledText = "an operator cancelled the run"
@@ -52,13 +51,13 @@ func (d *delivery) cancelRun(c *roster.Cancellation) bool {
 func (d *delivery) excuseIfCancelledLocked(abandoned bool) {
 	switch {
 	case d.cancelled == "":
-	case abandoned, d.failure != nil && d.failure.Code == sibling.CodeCommittedEarly:
+	case abandoned, d.failure != nil && d.failure.Code == invoke.CodeCommittedEarly:
 		d.cancelled = roster.Failed
 	case d.failure == nil:
 		d.cancelled = roster.Succeeded
 	default:
 		d.cancelled = roster.Stopped
-		d.failure = &invoke.Failure{Code: event.CodeError, Text: cancelledText, Delay: cancelledRetryDelay, Postponed: true, Why: eventstate.WaitCancelled}
+		d.failure = &invoke.Failure{Code: mesh.CodeError, Text: cancelledText, Delay: cancelledRetryDelay, Postponed: true, Why: eventstate.WaitCancelled}
 	}
 }
 

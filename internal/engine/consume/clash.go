@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/slowlock"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // An inbox drops an event whose key has another event's note. If the key may stand for a new action, only an operator can
@@ -57,7 +57,7 @@ func (d *delivery) mayHaveLostID(ctx context.Context) bool {
 
 // SetApart implements [sibling.Recall]. Two outboxes may use the same keys every day, but one outbox gives a key to another
 // tenant or aggregate only after it has lost or purged the first event.
-func (w *connectionWait) SetApart(ctx context.Context, earlier sibling.Repeat) (bool, error) {
+func (w *connectionWait) SetApart(ctx context.Context, earlier handlerdb.Repeat) (bool, error) {
 	d := w.d
 	if d.runSuffix != "" || earlier.Digest == nil {
 		return false, nil
@@ -70,7 +70,7 @@ func (w *connectionWait) SetApart(ctx context.Context, earlier sibling.Repeat) (
 }
 
 // NoteRepeat implements [sibling.Recall].
-func (w *connectionWait) NoteRepeat(r sibling.Repeat) { w.d.repeat.Store(&r) }
+func (w *connectionWait) NoteRepeat(r handlerdb.Repeat) { w.d.repeat.Store(&r) }
 
 // overridesClash reports whether an operator has replayed the event after a clash. A later generation does not prove
 // that, since the relay makes one too, as after a failover.
@@ -78,7 +78,7 @@ func (d *delivery) overridesClash() bool {
 	if d.record == nil {
 		return false
 	}
-	isClash := func(a meshtype.Attempt) bool { return a.ErrorCode == action.CodeClash }
+	isClash := func(a mesh.Attempt) bool { return a.ErrorCode == action.CodeClash }
 	return d.record.ClashReplayed || isOperatorsReplay(d.record) && slices.ContainsFunc(d.record.Attempts, isClash)
 }
 
@@ -108,7 +108,7 @@ func (d *delivery) withSuffix(ctx context.Context) context.Context {
 }
 
 // checkRepeat returns the result of an event that its inbox has dropped.
-func (d *delivery) checkRepeat(ctx context.Context, earlier *sibling.Repeat) error {
+func (d *delivery) checkRepeat(ctx context.Context, earlier *handlerdb.Repeat) error {
 	isClash, err := d.clashesWith(ctx, (*action.Digest)(earlier.Digest))
 	switch {
 	case err != nil:
@@ -116,7 +116,7 @@ func (d *delivery) checkRepeat(ctx context.Context, earlier *sibling.Repeat) err
 	case isClash:
 		clash := &clashError{key: d.shown().IdempotencyKey, earlier: earlier.EventID}
 		d.clash.Store(clash)
-		return &event.PermanentError{Err: clash}
+		return &mesh.PermanentError{Err: clash}
 	}
 	d.note = cmp.Or(d.note, action.RepeatNote+earlier.EventID)
 	return nil
@@ -137,7 +137,7 @@ func (d *delivery) sharesOutboxWith(ctx context.Context, note action.Digest) (bo
 	}
 	rewinds, err := d.r.pool.rewinds.since(ctx, d.r.pool.marks(), d.startedAt)
 	if err != nil {
-		return false, &event.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", sibling.ErrOutage, err)}
+		return false, &mesh.PostponedError{Delay: repairPause, Err: fmt.Errorf("%w to check a repeated key: %w", invoke.ErrOutage, err)}
 	}
 	return slices.ContainsFunc(rewinds.Former(d.event.Source), note.IsFrom), nil
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/measure"
 	"jetmesh/internal/obs/version"
-	"jetmesh/mesh/meshtype"
 )
 
 // A scrape queries the server at most once per sampleInterval, and waits at most sampleTimeout. If the server does not

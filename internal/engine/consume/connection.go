@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/gather"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/retry"
 )
@@ -29,7 +29,7 @@ func (r *runner) warnOfSharedConnection() {
 // A connection holds what a delivery needs before its handler can run: the database connection of a transactional
 // handler, or a seat in a batch. The zero value holds neither.
 type connection struct {
-	conn sibling.Connection
+	conn handlerdb.Connection
 	wait *connectionWait
 }
 
@@ -37,7 +37,7 @@ func (c *connection) attach(ctx context.Context) context.Context {
 	if c.conn == nil {
 		return ctx
 	}
-	return sibling.WithRecall(c.conn.Attach(ctx), c.wait)
+	return handlerdb.WithRecall(c.conn.Attach(ctx), c.wait)
 }
 
 func (c *connection) release() {

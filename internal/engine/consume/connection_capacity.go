@@ -3,7 +3,7 @@ package consume
 import (
 	"slices"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/obs/advice"
 )
 
@@ -14,7 +14,7 @@ type sizedDatabase interface {
 	Capacity() (pool any, connections int)
 }
 
-func capacity(db sibling.Database) (pool any, connections int) {
+func capacity(db handlerdb.Database) (pool any, connections int) {
 	if sized, ok := db.(sizedDatabase); ok {
 		return sized.Capacity()
 	}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 )
 
 // A modelPool plays calls on a poolShare, and keeps its own books of them.
@@ -311,9 +311,9 @@ func TestOneSlowTenantLeavesItsSubscriberQuickButSeveralDoNot(t *testing.T) {
 	}
 }
 
-type idleDatabase struct{ sibling.Database }
+type idleDatabase struct{ handlerdb.Database }
 
-func (idleDatabase) Acquire(context.Context) sibling.Connection { return noConnection{} }
+func (idleDatabase) Acquire(context.Context) handlerdb.Connection { return noConnection{} }
 
 // A delivery gives its connection back unused after a pause, a skip, or a wait that has ended as its turn came.
 func TestOnlyACallShowsThatASubscriberIsQuick(t *testing.T) {

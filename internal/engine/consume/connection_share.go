@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/natsx/roster"
 )
 
@@ -18,7 +18,7 @@ type poolShare struct {
 	connections int
 	reserved    int // by the members with a Concurrency
 	members     []*shareMember
-	connecting  []sibling.Database // have their turn, and wait for the pool
+	connecting  []handlerdb.Database // have their turn, and wait for the pool
 
 	waiting, running []*shareTurn  // the oldest first
 	clock            time.Duration // the front of the queue, where a party that was idle joins
@@ -163,7 +163,7 @@ func (s *Subscription) reviewShares() {
 }
 
 // gated returns the database from which a delivery gets its connection, or nil if its handler needs none.
-func (s *Subscription) gated(r Route, c caller) sibling.Database {
+func (s *Subscription) gated(r Route, c caller) handlerdb.Database {
 	m := s.members[r]
 	if m == nil {
 		return s.Databases[r]
@@ -176,12 +176,12 @@ func (s *Subscription) gated(r Route, c caller) sibling.Database {
 
 // A gatedDatabase gives out connections within a [poolShare].
 type gatedDatabase struct {
-	sibling.Database
+	handlerdb.Database
 	member *shareMember
 	caller caller
 }
 
-func (db gatedDatabase) Acquire(ctx context.Context) sibling.Connection {
+func (db gatedDatabase) Acquire(ctx context.Context) handlerdb.Connection {
 	p, t := db.member.share, db.member.await(ctx, db.caller)
 	if t == nil {
 		return noConnection{}
@@ -203,7 +203,7 @@ func (db gatedDatabase) Outage() string {
 }
 
 type gatedConnection struct {
-	sibling.Connection
+	handlerdb.Connection
 	turn *shareTurn
 }
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/roster"
 )
 

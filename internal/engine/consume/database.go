@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/binding"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 const (
@@ -42,7 +42,7 @@ func (pool *Pool) makeBindings(subs []*Subscription) {
 	pool.bindings = map[string]*databaseBinding{}
 	lists := new(binding.Lists)
 	for _, s := range subs {
-		routes := map[string]sibling.Database{}
+		routes := map[string]handlerdb.Database{}
 		for r, db := range s.Databases {
 			routes[r.key()] = db
 		}
@@ -128,7 +128,7 @@ func (b *databaseBinding) mustWait(ctx context.Context, s *Subscription) bool {
 // neither see the subscription nor be able to move it.
 func (b *databaseBinding) placeIfLost(ctx context.Context, s *Subscription) {
 	_, err := b.pool.registry.Subscription(ctx, s.Name)
-	if errors.Is(err, meshtype.ErrNoSubscription) {
+	if errors.Is(err, mesh.ErrNoSubscription) {
 		err = b.pool.Place(ctx, []*Subscription{s})
 	}
 	if err != nil && ctx.Err() == nil {

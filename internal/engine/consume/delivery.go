@@ -10,13 +10,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/limiter"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A delivery is one message that a runner has received and not yet acked, nak'd or terminated.
@@ -26,7 +26,7 @@ type delivery struct {
 	meta          metadata
 	memory        int // bytes that the message occupies
 	activeIndex   int // 1 + the index in heartbeats.active; 0 if it is not listed
-	event         event.Event
+	event         mesh.Event
 	record        *meshtype.Record // nil if the event has never failed at this subscription
 	revision      uint64           // the record's KV revision
 	attempt       int
@@ -39,6 +39,7 @@ type delivery struct {
 	failure       *invoke.Failure // the handler's result; nil for success
 	permit        *limiter.Permit // set while the delivery holds a share of the subscription's Limit
 	note          string          // the text that the handler gave to mesh.Delivery.Note
+	firstCall     Call            // saves the usual event an allocation
 	span          trace.Span      // the handler's span; nil without tracing
 
 	line            lineMarks
@@ -52,16 +53,16 @@ type delivery struct {
 	kept        atomic.Pointer[settlement] // see [delivery.keepWhileHanging]
 	hasReturned atomic.Bool                // the abandoned handler has ended
 
-	connection connection                     // set while a transactional handler holds a database connection
-	awaitsNote atomic.Bool                    // a transactional handler's run is inserting its inbox note
-	committing atomic.Bool                    // a transactional handler has succeeded, and its commit has begun
-	repeat     atomic.Pointer[sibling.Repeat] // see [sibling.Recall.NoteRepeat]
-	clash      atomic.Pointer[clashError]     // set if that note is of another action
-	runSuffix  string                         // see [delivery.suffix]; set before the deadline, after which the record may change
-	ownSuffix  atomic.Pointer[string]         // see [sibling.Recall.SetApart]
-	half       *gather.Half                   // set once the event's batch was split
-	spared     bool                           // the run began within RetryFor, so its failure does not exhaust the event
-	lastCall   *sibling.LastCall              // set if the run is of OnExhausted
+	connection connection                       // set while a transactional handler holds a database connection
+	awaitsNote atomic.Bool                      // a transactional handler's run is inserting its inbox note
+	committing atomic.Bool                      // a transactional handler has succeeded, and its commit has begun
+	repeat     atomic.Pointer[handlerdb.Repeat] // see [sibling.Recall.NoteRepeat]
+	clash      atomic.Pointer[clashError]       // set if that note is of another action
+	runSuffix  string                           // see [delivery.suffix]; set before the deadline, after which the record may change
+	ownSuffix  atomic.Pointer[string]           // see [sibling.Recall.SetApart]
+	half       *gather.Half                     // set once the event's batch was split
+	spared     bool                             // the run began within RetryFor, so its failure does not exhaust the event
+	lastCall   *invoke.LastCall                 // set if the run is of OnExhausted
 	share      slotShare
 	counted    bool // in the prefetch; the slots' mutex guards it
 
@@ -111,7 +112,7 @@ func (d *delivery) publishedAt() time.Time {
 }
 
 // shown returns the event as its handler and its inbox note have it.
-func (d *delivery) shown() *event.Event { return taps.Original(&d.event) }
+func (d *delivery) shown() *mesh.Event { return taps.Original(&d.event) }
 
 // faultPoint is called between the steps of a delivery. Crash tests set it, before anything runs, to kill the process
 // there.

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/mesh"
 )
 
 // This file runs the function of mesh.OnExhausted and outbox.OnExhausted.
@@ -89,7 +89,7 @@ func (d *delivery) carryFunctionOver() {
 	}
 	rec := d.currentRecord()
 	if ran {
-		rec.OnExhausted = sibling.Exhaustion{State: sibling.ExhaustionDue, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay}
+		rec.OnExhausted = meshtype.Exhaustion{State: meshtype.ExhaustionDue, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay}
 	}
 	rec.OnExhausted.Generation = rec.Generation
 	rec.Exhausted = false
@@ -103,7 +103,7 @@ func (d *delivery) carryFunctionOver() {
 func (d *delivery) rememberReplay(rec *meshtype.Record) {
 	rec.ClashReplayed = d.overridesClash()
 	if isOperatorsReplay(rec) && rec.Generation > rec.OnExhausted.Replay.Generation && d.function() != nil {
-		rec.OnExhausted.Replay = sibling.Replay{Generation: rec.Generation, At: rec.UpdatedAt}
+		rec.OnExhausted.Replay = meshtype.Replay{Generation: rec.Generation, At: rec.UpdatedAt}
 	}
 }
 
@@ -116,8 +116,8 @@ func (d *delivery) withFunction(ctx context.Context, handler Handler) (context.C
 	fn := d.function()
 	if d.functionIsDue() {
 		due := d.record.OnExhausted
-		d.lastCall = &sibling.LastCall{Cause: &sibling.CodedError{Code: due.Code, Text: due.Message}}
-		ctx = sibling.WithLastCall(ctx, d.lastCall)
+		d.lastCall = &invoke.LastCall{Cause: &invoke.CodedError{Code: due.Code, Text: due.Message}}
+		ctx = invoke.WithLastCall(ctx, d.lastCall)
 		handler = fn
 		if fn == nil {
 			return ctx, d.missFunction
@@ -126,38 +126,38 @@ func (d *delivery) withFunction(ctx context.Context, handler Handler) (context.C
 	if fn == nil || d.r.sub.database(&d.event) == nil {
 		return ctx, handler
 	}
-	fence := &sibling.Fence{Generation: d.event.Generation}
+	fence := &handlerdb.Fence{Generation: d.event.Generation}
 	if d.record != nil {
 		if replay := d.currentRecord().OnExhausted.Replay; replay.Generation > 0 {
 			fence.ReplayedIn = replay.Generation
 			fence.ReplayedAt = time.Now().Add(replay.At.Sub(d.r.bus.Now()))
 		}
 	}
-	return sibling.WithFence(ctx, fence), handler
+	return handlerdb.WithFence(ctx, fence), handler
 }
 
 // CheckFence implements [sibling.Recall].
-func (w *connectionWait) CheckFence(ctx context.Context, earlier sibling.Repeat) error {
+func (w *connectionWait) CheckFence(ctx context.Context, earlier handlerdb.Repeat) error {
 	return w.d.checkRepeat(ctx, &earlier)
 }
 
 // missFunction stands in for a function that only other processes have, as during a deploy.
-func (d *delivery) missFunction(context.Context, Call) error {
+func (d *delivery) missFunction(context.Context, *Call) error {
 	return fmt.Errorf("process %s has no OnExhausted for this event", d.r.bus.Instance)
 }
 
 // makeFunctionDue plans the function's run, if the handler's failure f has exhausted rec.
 func (d *delivery) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
-	rec.OnExhausted = sibling.Exhaustion{Replay: rec.OnExhausted.Replay}
+	rec.OnExhausted = meshtype.Exhaustion{Replay: rec.OnExhausted.Replay}
 	if !rec.Exhausted || d.function() == nil {
 		return
 	}
 	switch f.Code {
-	case action.CodeClash, sibling.CodeCommittedEarly, sibling.CodeExhaustedBefore, event.CodeTooLarge:
+	case action.CodeClash, invoke.CodeCommittedEarly, invoke.CodeExhaustedBefore, mesh.CodeTooLarge:
 		return
 	}
-	rec.OnExhausted = sibling.Exhaustion{
-		State: sibling.ExhaustionDue, Generation: rec.Generation, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay,
+	rec.OnExhausted = meshtype.Exhaustion{
+		State: meshtype.ExhaustionDue, Generation: rec.Generation, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay,
 	}
 	rec.Exhausted = false
 	rec.NextRetryAt = rec.UpdatedAt
@@ -176,7 +176,7 @@ func (d *delivery) awaitRoom(rec *meshtype.Record) {
 func (d *delivery) startsAsSuspect() bool { return d.functionIsDue() && d.record.OnExhausted.Crashed }
 
 func functionCrash() *invoke.Failure {
-	return invoke.Failed(event.CodeCrashLoop, "it was started and never finished: it may kill its process")
+	return invoke.Failed(mesh.CodeCrashLoop, "it was started and never finished: it may kill its process")
 }
 
 // countsAsRun reports whether the function's result is final or a failure. A wait of its own or for a hung handler is a
@@ -239,22 +239,22 @@ func (d *delivery) followOtherDelivery(handlers context.Context, f *invoke.Failu
 func (d *delivery) recordAfterFunction(f *invoke.Failure, took time.Duration) *meshtype.Record {
 	rec := d.currentRecord()
 	due := &rec.OnExhausted
-	run := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
+	run := mesh.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	if f == nil {
 		run.ErrorMessage = bounds.Clip(cmp.Or(d.lastCall.Note, d.note), bounds.MaxErrorText)
 	}
 	switch {
 	case f == nil && d.lastCall.Handled:
 		ledger.Conclude(rec, run, nil, d.r.sub.Backoff)
-		due.State = sibling.ExhaustionDealtWith
+		due.State = meshtype.ExhaustionDealtWith
 	case f == nil:
-		run.ErrorCode = sibling.CodeOnExhaustedRan
+		run.ErrorCode = invoke.CodeOnExhaustedRan
 		ledger.ConcludeFunction(rec, run, due.Code, due.Message, time.Time{})
-		due.State = sibling.ExhaustionRan
+		due.State = meshtype.ExhaustionRan
 	default:
 		d.countFunctionFailure(rec, run, f)
 	}
-	if due.State != sibling.ExhaustionDue {
+	if due.State != meshtype.ExhaustionDue {
 		due.Message = ""
 	}
 	rec.WaitsInOutbox = d.shouldWaitInRow(rec)
@@ -262,20 +262,20 @@ func (d *delivery) recordAfterFunction(f *invoke.Failure, took time.Duration) *m
 }
 
 // countFunctionFailure adds a failed run to rec, and plans the next one if there is time left.
-func (d *delivery) countFunctionFailure(rec *meshtype.Record, run meshtype.Attempt, f *invoke.Failure) {
+func (d *delivery) countFunctionFailure(rec *meshtype.Record, run mesh.Attempt, f *invoke.Failure) {
 	due := &rec.OnExhausted
 	due.Since = cmp.Or(due.Since, rec.UpdatedAt)
 	due.Failures++
-	due.Crashed = f.Code == event.CodeCrashLoop
+	due.Crashed = f.Code == mesh.CodeCrashLoop
 	rec.RetryCount++
 	rec.RetriesBefore++ // after a replay, the handler has the attempts that it has left
 
-	run.ErrorCode = sibling.CodeOnExhaustedFailed
+	run.ErrorCode = invoke.CodeOnExhaustedFailed
 	run.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)
 	if clash := d.clash.Load(); clash != nil {
 		rec.ClashesWith = clash.earlier
 	}
-	if f.Code == action.CodeClash || f.Code == sibling.CodeCommittedEarly {
+	if f.Code == action.CodeClash || f.Code == invoke.CodeCommittedEarly {
 		run.ErrorCode = f.Code // a replay looks for it
 	}
 
@@ -289,7 +289,7 @@ func (d *delivery) countFunctionFailure(rec *meshtype.Record, run meshtype.Attem
 	var next time.Time
 	switch {
 	case f.Permanent || over:
-		due.State = sibling.ExhaustionGivenUp
+		due.State = meshtype.ExhaustionGivenUp
 	case f.Delay >= 0:
 		next = rec.UpdatedAt.Add(f.Delay)
 	default:
@@ -314,7 +314,7 @@ func describeFunctionRun(o *wire.Outcome, rec *meshtype.Record) {
 	due := &rec.OnExhausted
 	switch {
 	case due.State == "" || due.Generation != rec.Generation || o.Succeeded():
-	case due.State == sibling.ExhaustionDue && due.Failures == 0: // the last attempt is the handler's
+	case due.State == meshtype.ExhaustionDue && due.Failures == 0: // the last attempt is the handler's
 	case o.Counted && due.Failures > loggedFunctionFailures:
 		o.Earlier = nil
 	default:

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // Otherwise a slow NATS would let a fair process work on only two redeliveries at a time.
@@ -38,7 +38,7 @@ func TestFairProcessPullsWhileItsRedeliveriesWaitForNATS(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan bool)
 			go func() {
-				done <- wait(&delivery{r: r, event: event.Event{ID: "e1"}, meta: metadata{NumDelivered: 2}}, ctx)
+				done <- wait(&delivery{r: r, event: mesh.Event{ID: "e1"}, meta: metadata{NumDelivered: 2}}, ctx)
 			}()
 			select {
 			case <-asked:

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // logFault starts the log entry for a failure that holds up the subscription's events and will be retried. If such
@@ -68,9 +68,9 @@ func (pool *Pool) stillDenied(ctx context.Context, subs []*Subscription) error {
 // missingPermission takes the role for wrong if the user may neither store an owner's outcomes nor ack its events.
 func (pool *Pool) missingPermission(ctx context.Context, subs []*Subscription) (wrongRole bool, missing error) {
 	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
-	storing := pool.topology.RequireRights(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
+	storing := pool.topology.RequireRights(rights, mesh.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
 	for _, s := range subs {
-		acking := pool.topology.RequireRights(rights, meshtype.RoleHandler, topology.ConsumeSubjects(pool.bus.Names.EventsStream(), pool.bus.Names.OwnerDurable(s.Name))...)
+		acking := pool.topology.RequireRights(rights, mesh.RoleHandler, topology.ConsumeSubjects(pool.bus.Names.EventsStream(), pool.bus.Names.OwnerDurable(s.Name))...)
 		if acking != nil && storing != nil {
 			return true, acking
 		}

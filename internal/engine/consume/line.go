@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/meshtype"
 )
 
 // This file has a process's part in keeping order. The relay sends one message of an aggregate at a time, so a process

@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/message/cloudevent"
+	"jetmesh/mesh"
 )
 
 // A run is a message with several events of an aggregate. Each event gets a delivery of its own once the previous one has
@@ -35,7 +35,7 @@ func (d *delivery) parse() (err error) {
 		d.run = &run{rest: parts[1:], began: time.Now()}
 		header, data = parts[0].Header, parts[0].Data
 	}
-	d.event, err = event.ParseMessage(header, data)
+	d.event, err = mesh.ParseMessage(header, data)
 	return err
 }
 
@@ -68,7 +68,7 @@ func (d *delivery) continueRun(ctx context.Context, s settlement) bool {
 	next.msg.raw = &nats.Msg{Subject: part.Subject, Header: part.Header, Data: part.Data, Reply: d.msg.raw.Reply, Sub: d.msg.raw.Sub}
 	next.memory = d.memory
 	var err error
-	if next.event, err = event.ParseMessage(part.Header, part.Data); err != nil {
+	if next.event, err = mesh.ParseMessage(part.Header, part.Data); err != nil {
 		return false // it becomes a dead letter once it is sent by itself
 	}
 

@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/natstest"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m.Run)) }
@@ -22,13 +22,13 @@ func TestMain(m *testing.M) { os.Exit(leaktest.Run(m.Run)) }
 func newPool(t *testing.T) *Pool {
 	t.Helper()
 	_, nc := natstest.Start(t)
-	names, _ := meshtype.NewNames("")
-	b, err := bus.New(nc, names, bus.Config{Instance: "test", Logger: zerolog.Nop()})
+	m, err := mesh.New(nc, mesh.Config{Instance: "test", Logger: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	streams, l := topology.New(b, meshtype.Topology{}, false), ledger.New(b)
-	if _, err := streams.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	b := bus.New(m)
+	streams, l := topology.New(b, mesh.Topology{}, false), ledger.New(b)
+	if _, err := streams.Apply(t.Context(), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	reg := registry.New(b, l)

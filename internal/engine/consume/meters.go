@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/mesh"
 )
 
 // Values of the metric label "outcome". Dashboards and alerts depend on their names.
@@ -148,11 +148,11 @@ func (s *subscriptionMeters) delivery(n uint64) {
 }
 
 // route returns the meters for an event. It matches routes in the same way as [Subscription.Handler].
-func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
+func (s *subscriptionMeters) route(e *mesh.Event) *routeMeters {
 	if rm, ok := s.routes[Route{e.Consumer, e.Type}]; ok {
 		return rm
 	}
-	if rm, ok := s.routes[Route{e.Consumer, event.AnyType}]; ok {
+	if rm, ok := s.routes[Route{e.Consumer, mesh.AnyType}]; ok {
 		return rm
 	}
 	return s.other

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 const (
@@ -24,7 +24,7 @@ type missingHandlers struct {
 	seen map[string]map[[2]string]unhandledType // by subscription, then by consumer and type
 }
 
-func (m *missingHandlers) note(subscription string, e *event.Event, now time.Time) {
+func (m *missingHandlers) note(subscription string, e *mesh.Event, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.seen == nil {
@@ -39,7 +39,7 @@ func (m *missingHandlers) note(subscription string, e *event.Event, now time.Tim
 	}
 }
 
-func (m *missingHandlers) forget(subscription string, e *event.Event) {
+func (m *missingHandlers) forget(subscription string, e *mesh.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.seen[subscription], [2]string{e.Consumer, e.Type})

@@ -11,10 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // Outcomes are stored in batches, whose size is limited by maxOutcomeBatch and the server's max_payload. A batch waits
@@ -133,7 +132,7 @@ func (w *outcomeWriter) run(ctx context.Context) {
 	for {
 		// Stay within the default max_payload too, because the relay may be connected through a leaf node with that
 		// limit.
-		gathered, open := w.collect(min(w.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes - maxRunBytes)
+		gathered, open := w.collect(min(w.bus.JS.MaxPayload(ctx), mesh.DefaultMaxPayload) - wire.MaxOutcomeBytes - maxRunBytes)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {
@@ -259,7 +258,7 @@ func (w *outcomeWriter) store(ctx context.Context, key batchKey, outcomes []wire
 		return false
 	}
 	return w.retryUntilDone(ctx, "store outcomes", func() error {
-		header := nats.Header{sibling.InboxHeader: {cmp.Or(key.inbox, sibling.NoInbox)}}
+		header := nats.Header{wire.InboxHeader: {cmp.Or(key.inbox, wire.NoInbox)}}
 		return w.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: w.bus.Names.OutcomeSubject(key.source), Header: header, Data: data})
 	})
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
 )
 
 const (

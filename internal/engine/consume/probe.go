@@ -1,8 +1,6 @@
 package consume
 
-import (
-	"jetmesh/internal/engine/bounds"
-)
+import "jetmesh/internal/message/bounds"
 
 // A Probe lets the end-to-end tests of package mesh wait for states of a pool that NATS does not show.
 type Probe struct{ Pool *Pool }

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/version"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // errNoRoomForProcess means that the process was not registered, so that process records do not fill the bucket. A
@@ -46,13 +46,13 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	if p.PartOf != "" {
 		p.Program = "" // many programs may run a built-in subscription, and that is no clash
 	}
-	key := floors.Process.Key(event.KeyToken(pool.bus.Instance))
+	key := floors.Process.Key(mesh.KeyToken(pool.bus.Instance))
 	tick := time.NewTicker(hungCheckInterval)
 	defer tick.Stop()
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
 	var written, reviewed time.Time
-	cancels := canceller{pool: pool, key: floors.Cancel.Key(event.KeyToken(pool.bus.Instance)), runs: map[roster.Cancellation]*delivery{}}
+	cancels := canceller{pool: pool, key: floors.Cancel.Key(mesh.KeyToken(pool.bus.Instance)), runs: map[roster.Cancellation]*delivery{}}
 	divisions := newDivisionWatch(pool)
 	reconnects := pool.bus.Conn.Stats().Reconnects
 	for mayRegister := false; ; {

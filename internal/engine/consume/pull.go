@@ -13,12 +13,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 const (
@@ -71,7 +71,7 @@ func (r *runner) pull(ctx, handlers context.Context) error {
 	}
 	pulling, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	defer r.bus.OnDenied(func(e *meshtype.PermissionError) bool {
+	defer r.bus.OnDenied(func(e *mesh.PermissionError) bool {
 		if !(*natsconn.Denial)(e).Affects(p.subject) {
 			return false
 		}

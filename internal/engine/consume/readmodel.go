@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
@@ -22,7 +22,7 @@ import (
 type ReadModel interface {
 	// Guard makes the handler that uses db check the read model's current run, so that events of earlier runs have no
 	// effect.
-	Guard(db sibling.Database)
+	Guard(db handlerdb.Database)
 	// Sync reconciles the read model's state in its database with the subscriber's document in NATS.
 	Sync(ctx context.Context, mesh ReadModelMesh) error
 	// Reset empties the read model if Sync has found an operator's request to do so.

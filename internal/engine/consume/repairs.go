@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/markkeeper"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 )
@@ -38,7 +38,7 @@ func (pool *Pool) makeMarkKeepers(subs []*Subscription) {
 // noteCanWait tells the keepers whether a subscription waits after a loss. It then has no runner, so that it takes no
 // event from the processes on another database.
 func (pool *Pool) noteCanWait(s *Subscription) {
-	runsFlows := slices.ContainsFunc(s.Consumers(), func(c string) bool { return strings.HasPrefix(c, sibling.FlowConsumerPrefix) })
+	runsFlows := slices.ContainsFunc(s.Consumers(), func(c string) bool { return strings.HasPrefix(c, wire.FlowConsumerPrefix) })
 	pool.keepers.SetCanWait(s.Name, s.Ordered || runsFlows)
 }
 
@@ -82,7 +82,7 @@ func (d *delivery) repairStep() repairStep {
 	if repairs.Stops(d.r.sub.Name) {
 		return runLater
 	}
-	if d.event.Type == sibling.FlowTimerType && keepers.CanWait(d.r.sub.Name) && keepers.HoldsTimers(d.r.sub.database(&d.event)) {
+	if d.event.Type == wire.FlowTimerType && keepers.CanWait(d.r.sub.Name) && keepers.HoldsTimers(d.r.sub.database(&d.event)) {
 		return runLater // the relay has sent it before it knew of the repair
 	}
 	loss := repairs.Approved(d.event.Consumer)
@@ -127,7 +127,7 @@ func (w *connectionWait) ComparesMark() bool {
 
 // AwaitsRepair implements [sibling.Recall]. The repairs may have changed while the event waited for its connection. They
 // are asked last, because a doubt ends only once they are known.
-func (w *connectionWait) AwaitsRepair(ctx context.Context, s sibling.Session) bool {
+func (w *connectionWait) AwaitsRepair(ctx context.Context, s handlerdb.Session) bool {
 	d := w.d
 	if d.r.pool.bindings[d.r.sub.Name].holdsBack() {
 		if d.permit != nil {

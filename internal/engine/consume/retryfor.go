@@ -6,7 +6,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // Within a subscription's RetryFor, a failure is counted and recorded as usual, but does not exhaust its event. See

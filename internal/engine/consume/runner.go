@@ -22,7 +22,7 @@ import (
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // abandonAfter is how long a handler may take to return after its context has timed out.
@@ -106,7 +106,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.events = streamread.Handle{JS: r.bus.JS, Stream: r.bus.Names.EventsStream()}
 	r.warnOfSharedConnection()
 	r.warnOfMissingUnits()
-	if sub.Limit != (meshtype.Limit{}) {
+	if sub.Limit != (mesh.Limit{}) {
 		r.limiter = limiter.New(limiter.Config{
 			Subscription: sub.Name, Limit: sub.Limit, AckWait: sub.AckWait,
 			Bus: r.bus, Bucket: r.registry.Checkpoints.Bucket, LogFault: r.logFault,

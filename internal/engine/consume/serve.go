@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // errRunnerOutdated stops a runner whose settings no longer match those on the server. A new runner takes its place.
@@ -160,14 +160,14 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, idl
 			if lost := slices.DeleteFunc(declared.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
 				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
 			}
-			var coded meshtype.Settings
+			var coded mesh.Settings
 			if sub.AckWait != declared.AckWait && declared.SetsAckWait {
 				coded.AckWait = declared.AckWait
 			}
 			if sub.Ordered != declared.Ordered && sub.orderSet {
 				coded.Ordered = &declared.Ordered
 			}
-			if coded != (meshtype.Settings{}) {
+			if coded != (mesh.Settings{}) {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
 					Str("command", registry.SetCommand(coded, declared.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")

@@ -10,17 +10,16 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/recall"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // This file has the last phase of a delivery: the handler's result becomes a record, an outcome and an answer.
@@ -183,7 +182,7 @@ func (d *delivery) currentRecord() *meshtype.Record {
 		*rec = *d.record
 		d.rememberReplay(rec)
 		rec.MaxRetries = d.r.sub.retries(&d.event) // a failure record written by an operator may lack MaxRetries
-		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
+		rec.Attempts = append([]mesh.Attempt(nil), d.record.Attempts...)
 		if rec.Generation == d.event.Generation {
 			// A record that was lost and recreated lacks the earlier failures.
 			rec.RetryCount = max(rec.RetryCount, d.event.Failures)
@@ -203,7 +202,7 @@ func (d *delivery) currentRecord() *meshtype.Record {
 // recordAfter returns the failure record as it is after this attempt.
 func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.Record {
 	rec := d.currentRecord()
-	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
+	attempt := mesh.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	rec.Inbox = ""
 	if f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
@@ -246,7 +245,7 @@ func (d *delivery) storeRecord(ctx context.Context, rec *meshtype.Record) (resul
 			result = storeDone
 			d.record = rec
 			d.revision = revision
-		case errors.Is(err, meshtype.ErrConflict):
+		case errors.Is(err, mesh.ErrConflict):
 			result = storeConflict
 		case natsconn.IsStreamFull(err) && len(rec.Attempts) > 1:
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full bucket still accepts a record that is no larger than the old one
@@ -299,7 +298,7 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 // hasRow reports whether the event can wait in its outbox row. The row is presumed to exist until the relay sends the
 // message back with [sibling.HeaderNoRow].
 func (d *delivery) hasRow() bool {
-	return d.event.Source != "" && d.msg.Headers().Get(sibling.HeaderNoRow) == ""
+	return d.event.Source != "" && d.msg.Headers().Get(wire.HeaderNoRow) == ""
 }
 
 // shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours, and
@@ -339,7 +338,7 @@ func (d *delivery) retryFromRow(ctx context.Context, rec *meshtype.Record) {
 // postpone delays the event without counting an attempt.
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	if f.Outage {
-		if cause := invoke.Cause(f); !errors.Is(cause, sibling.ErrAwaitsRepair) {
+		if cause := invoke.Cause(f); !errors.Is(cause, invoke.ErrAwaitsRepair) {
 			d.r.pool.keepers.ForgetSessions(d.r.sub.database(&d.event))
 			d.r.pool.failures.Note(cause, d.r.sub.Name)
 		}
@@ -379,15 +378,15 @@ func (d *delivery) reject(ctx context.Context, why error) {
 		Msg("message is not a jetmesh event, stored as a dead letter")
 	// Truncate the payload, because its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), d.r.bus.JS.MaxPayload(ctx)-bounds.WireReserve)]
-	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
+	e := mesh.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
-	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
+	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: mesh.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
 	d.bury(ctx, &e, rec, settlement{})
 }
 
 // bury stores a dead letter and then terminates the message. If the dead letter cannot be stored, the message is
 // redelivered later: its handler does not run again, and other messages go on.
-func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settlement) {
+func (d *delivery) bury(ctx context.Context, e *mesh.Event, rec *meshtype.Record, s settlement) {
 	if err := d.r.dead.Bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		d.r.logFault(err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
@@ -425,7 +424,7 @@ func (d *delivery) patience() patience {
 	switch {
 	case len(d.event.Payload) > maxWaitingPayload || d.r.fewAcksPending.Load() || d.r.sub.Budget != nil:
 		return waitsBriefly
-	case d.event.Headers[sibling.FlowKeyHeader] != "" && d.r.sub.database(&d.event) != nil:
+	case d.event.Headers[wire.FlowKeyHeader] != "" && d.r.sub.database(&d.event) != nil:
 		// A flow goes on when the handler commits, and the inbox stops a repeat.
 		return alwaysWaits
 	}

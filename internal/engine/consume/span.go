@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"go.opentelemetry.io/otel/attribute"
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/obs/spans"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
-func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *event.Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
+func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
 	options := []trace.SpanStartOption{
 		trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(e.SpanAttributes()...),

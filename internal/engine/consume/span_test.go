@@ -7,16 +7,17 @@ import (
 	"go.opentelemetry.io/otel"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/obs/spans"
+	"jetmesh/mesh"
 )
 
 // idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
 func idleDelivery() *delivery {
-	sub := Subscription{Name: "orders", Routes: map[Route]Handler{{"orders", event.AnyType}: nil}}
+	sub := Subscription{Name: "orders", Routes: map[Route]Handler{{"orders", mesh.AnyType}: nil}}
 	pool := &Pool{bus: new(bus.Bus), meters: newMeters()}
 	return &delivery{
 		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.forSubscription(&sub)}, meta: metadata{NumDelivered: 1},
-		event: event.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
+		event: mesh.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 	}
 }
 
@@ -29,7 +30,7 @@ func measureSpans(ctx context.Context, d *delivery) {
 
 // What counts and would trace takes no memory of its own.
 func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
-	if bus.DefaultProvider == nil || bus.Tracer(otel.GetTracerProvider()) != nil {
+	if spans.DefaultProvider == nil || spans.Tracer(otel.GetTracerProvider()) != nil {
 		t.Fatal("the global provider, which nobody has set, is taken for one")
 	}
 	ctx, d := t.Context(), idleDelivery()

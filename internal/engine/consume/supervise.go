@@ -10,10 +10,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // idleChecksSkipped is how many checks of an idle durable are skipped in a row.
@@ -104,7 +105,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return info, nil
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
-	if errors.Is(err, meshtype.ErrConflict) { // another process has just stored the checkpoint
+	if errors.Is(err, mesh.ErrConflict) { // another process has just stored the checkpoint
 		return info, nil
 	}
 	return info, err

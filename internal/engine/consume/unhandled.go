@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/slowlock"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 const (
@@ -44,7 +44,7 @@ const maxUnhandledTypes = 10_000
 // unhandled returns the failure for an event whose type this process does not handle. The failure postpones the event
 // without counting an attempt. Once no process has had a handler for as long as the subscription's AwaitHandler, the
 // failure counts as an attempt.
-func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event) *invoke.Failure {
+func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *mesh.Event) *invoke.Failure {
 	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -57,13 +57,13 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	if h.announced(s.Name, e, pool.bus.Now().Add(-roster.GoneAfter)) {
 		delete(h.unhandled, key)
 		pool.missing.forget(s.Name, e)
-		f := invoke.Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
+		f := invoke.Failed(mesh.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
 		f.Postponed = true
 		f.Why = eventstate.WaitNoHandler
 		f.Delay = otherProcessDelay
 		return f
 	}
-	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
+	f := invoke.Failed(mesh.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
 	pool.missing.note(s.Name, e, pool.bus.Now())
 	now := time.Now()
 	met := h.unhandled[key]
@@ -99,7 +99,7 @@ func (h *handlerCache) read(ctx context.Context, pool *Pool) error {
 
 // announced reports whether another process has announced a handler for the event, in a process record written after
 // the given time.
-func (h *handlerCache) announced(subscription string, e *event.Event, after time.Time) bool {
+func (h *handlerCache) announced(subscription string, e *mesh.Event, after time.Time) bool {
 	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
 		s := p.Subscription(subscription)
 		return s != nil && s.Handles(e.Consumer, e.Type) && p.SeenAt.After(after)

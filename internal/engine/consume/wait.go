@@ -3,10 +3,10 @@ package consume
 import (
 	"context"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/message/bounds"
 )
 
 // This file stores why an event waits after a run that was no attempt. An event that waits in its row says so in its

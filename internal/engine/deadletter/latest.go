@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // maxRunGap is how many letters between two wanted ones are read rather than skipped by a further request.

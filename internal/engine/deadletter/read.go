@@ -14,11 +14,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // DeadLetters lists dead letters, newest first, without their payloads. mesh.Mesh.DeadLetters has the full contract.
@@ -225,7 +225,7 @@ func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 // parseDeadLetter reads a message that [Store.Bury] wrote. It leaves missing or unreadable fields empty, so that
 // operators still see a malformed dead letter.
 func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadLetter {
-	e, _ := event.ParseMessage(header, data) // ParseMessage leaves the mesh-* headers out of Event.Headers
+	e, _ := mesh.ParseMessage(header, data) // ParseMessage leaves the mesh-* headers out of Event.Headers
 	d := meshtype.DeadLetter{Event: e, Seq: seq}
 	d.Subscription = header.Get(hdrDeadSubscription)
 	d.ErrorCode = header.Get(hdrDeadCode)

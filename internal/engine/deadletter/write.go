@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"time"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/internal/message/cloudevent"
+	"jetmesh/mesh"
 )
 
 // Headers that a dead letter adds to the event's message, to say why it failed.
@@ -34,7 +34,7 @@ const (
 
 // Bury publishes the dead letter of an exhausted event. It is idempotent: its message id
 // names event, subscription and generation.
-func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, streamSeq uint64) error {
+func (st *Store) Bury(ctx context.Context, e *mesh.Event, r *meshtype.Record, streamSeq uint64) error {
 	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type), wire.DeadLetterID(e.ID, r.Subscription, r.Generation))
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
@@ -43,7 +43,7 @@ func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, s
 	set(cloudevent.HdrRetryCount, strconv.Itoa(r.RetryCount))
 	set(hdrDeadAt, r.UpdatedAt.UTC().Format(time.RFC3339Nano))
 	set(hdrDeadSeq, strconv.FormatUint(streamSeq, 10))
-	short := []meshtype.Attempt{}
+	short := []mesh.Attempt{}
 	for _, a := range r.Attempts[max(0, len(r.Attempts)-maxAttempts):] {
 		a.ErrorMessage = bounds.Clip(a.ErrorMessage, MaxErrorBytes/2)
 		short = append(short, a)

@@ -11,9 +11,8 @@ import (
 	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/lineage"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/message/lineage"
+	"jetmesh/mesh"
 )
 
 // A Half is one part of a split batch. Its events use it as their [Request].Key.
@@ -29,7 +28,7 @@ type Result struct {
 var ErrUndone = errors.New("rolled back, because an event of the batch failed")
 
 // errSplit is the result of an event that runs again. As a postponement it can never cost an attempt.
-var errSplit = event.Postpone(0, errors.New("the event's batch failed and was split"))
+var errSplit = mesh.Postpone(0, errors.New("the event's batch failed and was split"))
 
 // Call adds value to the batch of the seat that ctx carries, and returns the event's result. One of the batch's calls
 // runs its handler for all seats. A later call for the same seat only repeats the result.
@@ -80,11 +79,11 @@ func (b *batch) run(ctx context.Context, handler func(context.Context, []*Seat) 
 
 // withoutEvent hides the trace, the cause and the headers of the event whose context the batch borrows.
 func withoutEvent(ctx context.Context) context.Context {
-	ctx = trace.ContextWithSpanContext(event.WithTraceID(ctx, ""), trace.SpanContext{})
+	ctx = trace.ContextWithSpanContext(mesh.WithTraceID(ctx, ""), trace.SpanContext{})
 	return lineage.Handling(baggage.ContextWithoutBaggage(ctx), lineage.Cause{}, nil)
 }
 
-func isPostponement(err error) bool { return invoke.Postponement(err) != nil }
+func isPostponement(err error) bool { return mesh.Postponement(err) != nil }
 
 // conclude gives each seat its result, after the handler has returned err. It reports whether some events run again.
 func conclude(seats []*Seat, err error, timedOut bool) (split bool) {

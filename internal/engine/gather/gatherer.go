@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 )
 
 // A Gatherer forms the batches of one subscription. It is safe for concurrent use.
@@ -28,12 +28,12 @@ func New(calls int, watch Watcher) *Gatherer {
 
 // A Request asks for a seat.
 type Request struct {
-	Key      any              // comparable; events of one key share batches
-	Size     int              // the most events in a batch
-	Wait     time.Duration    // how long the first event waits for others
-	Database sibling.Database // nil if the handler needs no connection
-	Position uint64           // orders the batch's events
-	Owner    any              // for the [Watcher]
+	Key      any                // comparable; events of one key share batches
+	Size     int                // the most events in a batch
+	Wait     time.Duration      // how long the first event waits for others
+	Database handlerdb.Database // nil if the handler needs no connection
+	Position uint64             // orders the batch's events
+	Owner    any                // for the [Watcher]
 }
 
 // A batch is the events that one call of a handler gets.
@@ -41,13 +41,13 @@ type batch struct {
 	g      *Gatherer
 	key    any
 	size   int
-	due    time.Time          // the end of the request's Wait
-	timer  *time.Timer        // fires when the batch stops waiting for events
-	cancel context.CancelFunc // ends prepare
-	ready  chan struct{}      // closed when prepare has ended
-	conn   sibling.Connection // set before ready is closed
-	seated chan struct{}      // closed when no seat is pending any longer, if one has called
-	done   chan struct{}      // closed when the seats have their results
+	due    time.Time            // the end of the request's Wait
+	timer  *time.Timer          // fires when the batch stops waiting for events
+	cancel context.CancelFunc   // ends prepare
+	ready  chan struct{}        // closed when prepare has ended
+	conn   handlerdb.Connection // set before ready is closed
+	seated chan struct{}        // closed when no seat is pending any longer, if one has called
+	done   chan struct{}        // closed when the seats have their results
 
 	failing sync.Mutex // a handler may fail events from several goroutines
 
@@ -104,7 +104,7 @@ func (b *batch) closeLocked() {
 }
 
 // prepare waits for the batch's events, slot and connection. ctx ends when no seat is left.
-func (b *batch) prepare(ctx context.Context, db sibling.Database) {
+func (b *batch) prepare(ctx context.Context, db handlerdb.Database) {
 	defer close(b.ready)
 	defer b.timer.Stop()
 	select {

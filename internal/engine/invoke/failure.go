@@ -5,20 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/jsonx/jsonfields"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/text/errortext"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // A Failure describes a failed attempt.
@@ -59,58 +57,33 @@ func classify(err error) *Failure {
 		return nil
 	}
 	f := &Failure{Code: errorCode(err), Text: errortext.Of(err), Delay: -1}
-	f.goType = spans.ErrorType(err, (*event.PermanentError)(nil), (*event.RetryAfterError)(nil), (*undecodableError)(nil))
-	if errors.As(err, new(*undecodableError)) {
-		f.Code = event.CodeUndecodable
+	f.goType = spans.ErrorType(err, (*mesh.PermanentError)(nil), (*mesh.RetryAfterError)(nil), (*mesh.UndecodableError)(nil))
+	if errors.As(err, new(*mesh.UndecodableError)) {
+		f.Code = mesh.CodeUndecodable
 		f.Permanent = !jsonfields.IsIncomplete(err)
 	}
-	if errors.As(err, new(*event.PermanentError)) {
+	if errors.As(err, new(*mesh.PermanentError)) {
 		f.Permanent = true
 	}
-	if after := (*event.RetryAfterError)(nil); errors.As(err, &after) {
+	if after := (*mesh.RetryAfterError)(nil); errors.As(err, &after) {
 		f.Delay = after.Delay
 	}
-	if postponed := Postponement(err); postponed != nil {
+	if postponed := mesh.Postponement(err); postponed != nil {
 		f.Delay = postponed.Delay
 		f.Postponed = true
 		f.Permanent = false
-		f.Outage = errors.Is(err, sibling.ErrOutage)
+		f.Outage = errors.Is(err, ErrOutage)
 		f.cause = postponed.Err
-		f.NotCalled = errors.Is(err, sibling.ErrNotCalled)
+		f.NotCalled = errors.Is(err, ErrNotCalled)
 		f.Why = eventstate.WaitPostponed
-		if f.Outage || f.NotCalled || errors.As(postponed.Err, new(sibling.Fault)) {
+		if f.Outage || f.NotCalled || errors.As(postponed.Err, new(Fault)) {
 			f.Why = eventstate.WaitFault
 		}
 	}
 	if f.NotCalled {
-		f.Code = event.CodeTimeout
+		f.Code = mesh.CodeTimeout
 	}
 	return f
-}
-
-// Postponement returns the postponement in a handler's error, or nil. A handler that gives up on a postponed event
-// wraps that error in Permanent, so there is none if a permanent error lies around it or beside it.
-func Postponement(err error) *event.PostponedError {
-	postponed, found := errors.AsType[*event.PostponedError](err)
-	if !found || givesUp(err) {
-		return nil
-	}
-	return postponed
-}
-
-// givesUp reports whether err has a permanent error outside any postponement.
-func givesUp(err error) bool {
-	switch err := err.(type) {
-	case *event.PermanentError:
-		return true
-	case *event.PostponedError:
-		return false
-	case interface{ Unwrap() error }:
-		return givesUp(err.Unwrap())
-	case interface{ Unwrap() []error }:
-		return slices.ContainsFunc(err.Unwrap(), givesUp)
-	}
-	return false
 }
 
 // errorCoder lets a handler's error choose its own error code.
@@ -123,7 +96,7 @@ func errorCode(err error) string {
 			return code
 		}
 	}
-	return event.CodeError
+	return mesh.CodeError
 }
 
 // Try runs a handler under a timeout. It stores the handler's error, panic or timeout in failed, or nil for success. If
@@ -135,38 +108,24 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	defer func() {
 		if p := recover(); p != nil {
 			stack := string(debug.Stack())
-			f := Failed(event.CodePanic, "panic: %v\n%s", p, stack)
+			f := Failed(mesh.CodePanic, "panic: %v\n%s", p, stack)
 			f.goType = fmt.Sprintf("%T", p)
 			f.stack = stack
 			*failed = f
 		} else if !returned {
-			*failed = Failed(event.CodePanic, "handler ended its goroutine (runtime.Goexit)")
+			*failed = Failed(mesh.CodePanic, "handler ended its goroutine (runtime.Goexit)")
 		}
 	}()
 	err := handler(limited)
 	f := classify(err) // inside the recover, because an error's methods may panic too
-	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, sibling.ErrNotCalled) && f.Code != sibling.CodeCommittedEarly {
-		f.Code = event.CodeTimeout
+	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, ErrNotCalled) && f.Code != CodeCommittedEarly {
+		f.Code = mesh.CodeTimeout
 		f.Text = fmt.Sprintf("handler ran into its Timeout of %s: %s", timeout, f.Text)
 		f.Postponed = false
 	}
 	*failed = f
 	returned = true
 }
-
-// Undecodable returns the error for a payload that does not decode into the handler's type. The event is retried if
-// the payload only lacks a field, or if err asks for a retry. In the latter case the payload is not at fault, so the failure
-// gets the code of a handler's error.
-func Undecodable(into any, err error) error {
-	if errors.As(err, new(*event.RetryAfterError)) || Postponement(err) != nil {
-		return fmt.Errorf("decode the payload: %w", err)
-	}
-	return &undecodableError{fmt.Errorf("payload does not decode into %T: %w", into, err)}
-}
-
-type undecodableError struct{ error }
-
-func (e *undecodableError) Unwrap() error { return e.error }
 
 // RecordFailure marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
 func RecordFailure(span trace.Span, f *Failure) {
@@ -178,7 +137,7 @@ func RecordFailure(span trace.Span, f *Failure) {
 		return
 	}
 	errorType := f.Code
-	if f.Code == event.CodeError && f.goType != "" {
+	if f.Code == mesh.CodeError && f.goType != "" {
 		errorType = f.goType
 	}
 	span.SetAttributes(attribute.String("jetmesh.error_code", f.Code))

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 func TestTryStoresTheHandlersFailure(t *testing.T) {
 	var failed *invoke.Failure
-	invoke.Try(t.Context(), time.Minute, &failed, func(context.Context) error { return event.Permanent(errors.New("no stock")) })
+	invoke.Try(t.Context(), time.Minute, &failed, func(context.Context) error { return mesh.Permanent(errors.New("no stock")) })
 	if failed == nil || !failed.Permanent || failed.Text != "no stock" {
 		t.Errorf("Try stored %+v", failed)
 	}

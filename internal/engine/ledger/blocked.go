@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"slices"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
 )
 
 // Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. See mesh.Mesh.Blocked.

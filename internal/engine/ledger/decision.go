@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
 )
 
 // A Decision is an operator's action on one event in one subscription. It raises the record's generation, so messages

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // maxDecisionBatch limits the decisions in one message, which keeps it below the smallest supported max_payload.

@@ -3,10 +3,10 @@ package ledger
 import (
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // ByRelay is the DecidedBy of a decision that no operator has made.
@@ -22,12 +22,12 @@ func FunctionState(r *meshtype.Record) string {
 
 // FunctionIsDue reports whether the handler has finally failed, and its OnExhausted has yet to end.
 func FunctionIsDue(r *meshtype.Record) bool {
-	return FunctionState(r) == sibling.ExhaustionDue && r.Status == meshtype.RecordFailed && !r.Exhausted
+	return FunctionState(r) == meshtype.ExhaustionDue && r.Status == meshtype.RecordFailed && !r.Exhausted
 }
 
 // FunctionRan reports whether OnExhausted has succeeded, and has left the event exhausted.
 func FunctionRan(r *meshtype.Record) bool {
-	return FunctionState(r) == sibling.ExhaustionRan && r.Exhausted
+	return FunctionState(r) == meshtype.ExhaustionRan && r.Exhausted
 }
 
 // FunctionFails reports whether OnExhausted has failed, and is retried.
@@ -35,12 +35,12 @@ func FunctionFails(r *meshtype.Record) bool { return FunctionIsDue(r) && r.OnExh
 
 // CallsNobody reports whether OnExhausted has dealt with the event, or may do so in its first run.
 func CallsNobody(r *meshtype.Record) bool {
-	return FunctionState(r) == sibling.ExhaustionDealtWith || FunctionIsDue(r) && !FunctionFails(r)
+	return FunctionState(r) == meshtype.ExhaustionDealtWith || FunctionIsDue(r) && !FunctionFails(r)
 }
 
 // ConcludeFunction adds a run of OnExhausted that has not handled the event, and sets the event's error. Without a next
 // run, the event is exhausted.
-func ConcludeFunction(r *meshtype.Record, run meshtype.Attempt, code, message string, next time.Time) {
+func ConcludeFunction(r *meshtype.Record, run mesh.Attempt, code, message string, next time.Time) {
 	r.Starts = 0
 	r.Wait = string(eventstate.WaitRetry)
 	r.WaitReason = ""

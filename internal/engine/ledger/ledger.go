@@ -11,10 +11,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Ledger reads and writes records. Reads ask the stream's leader: the bucket has no
@@ -66,7 +67,7 @@ func (l *Ledger) StoreOnce(ctx context.Context, r *meshtype.Record, revision uin
 		return 0, err
 	}
 	written, err := l.Put(ctx, RecordKey(r), data, revision)
-	if !errors.Is(err, meshtype.ErrConflict) {
+	if !errors.Is(err, mesh.ErrConflict) {
 		return written, err
 	}
 	stored, current, _, err := l.Get(ctx, RecordKey(r))
@@ -78,7 +79,7 @@ func (l *Ledger) StoreOnce(ctx context.Context, r *meshtype.Record, revision uin
 	case current == revision: // a cluster has yet to apply the conflicting write, which may be the earlier try
 		return 0, fmt.Errorf("mesh: another write of the failure record of event %s is under way", r.EventID)
 	}
-	return 0, meshtype.ErrConflict
+	return 0, mesh.ErrConflict
 }
 
 func (l *Ledger) encode(r *meshtype.Record) ([]byte, error) {

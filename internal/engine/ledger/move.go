@@ -7,9 +7,10 @@ import (
 	"errors"
 	"slices"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // MoveRecords copies records and open decisions to another subscription, without overwriting newer records. It skips
@@ -33,7 +34,7 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 			continue
 		}
 		r.Subscription = to
-		if err := l.storeUnlessOlder(ctx, &r); err != nil && !errors.Is(err, meshtype.ErrConflict) {
+		if err := l.storeUnlessOlder(ctx, &r); err != nil && !errors.Is(err, mesh.ErrConflict) {
 			return nil, err
 		}
 	}
@@ -56,7 +57,7 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 
 // storeUnlessOlder replaces the record that a subscription still has from an earlier time as the event's owner.
 func (l *Ledger) storeUnlessOlder(ctx context.Context, r *meshtype.Record) error {
-	if _, err := l.Store(ctx, r, 0); !errors.Is(err, meshtype.ErrConflict) {
+	if _, err := l.Store(ctx, r, 0); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
 	stored, revision, err := l.Record(ctx, r.Subscription, r.EventID)

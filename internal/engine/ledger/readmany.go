@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/mesh/meshtype"
 )
 
 // readTimeout bounds the wait for the answers to requests for many records.

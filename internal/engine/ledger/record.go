@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // LastAttempt is the number of the last attempt that was recorded.
@@ -22,7 +22,7 @@ func LastAttempt(r *meshtype.Record) int {
 // Superseded reports whether the record holds the given attempt by the given process, and also a later attempt.
 func Superseded(r *meshtype.Record, attempt int, instance string) bool {
 	return r != nil && LastAttempt(r) > attempt &&
-		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Number == attempt && a.Instance == instance })
+		slices.ContainsFunc(r.Attempts, func(a mesh.Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }
 
 // SurplusFailures returns how often the event has failed since its last attempt was spent. It is negative while attempts
@@ -44,7 +44,7 @@ func IsPostponed(r *meshtype.Record) bool {
 }
 
 // NewRecord makes the record of an event that has not failed yet.
-func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Record {
+func NewRecord(e *mesh.Event, subscription string, now time.Time) *meshtype.Record {
 	return &meshtype.Record{
 		Status: meshtype.RecordStarted, EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
 		AggregateType: e.AggregateType, AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, CreatedAt: now,
@@ -52,7 +52,7 @@ func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Rec
 }
 
 // Conclude adds a finished attempt to the record and updates its status. f is nil for a success.
-func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event.Backoff) {
+func Conclude(r *meshtype.Record, a mesh.Attempt, f *invoke.Failure, b mesh.Backoff) {
 	r.Status = meshtype.RecordDispatched
 	r.Starts = 0
 	r.NextRetryAt = time.Time{}

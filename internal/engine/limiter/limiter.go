@@ -10,22 +10,22 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Valid reports whether the values of a Limit are within their bounds.
-func Valid(l meshtype.Limit) bool {
+func Valid(l mesh.Limit) bool {
 	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
 }
 
 // startInterval is the time between two handler starts under the Limit's rate, or 0 without a rate.
-func startInterval(l meshtype.Limit) time.Duration {
+func startInterval(l mesh.Limit) time.Duration {
 	if l.Rate == 0 {
 		return 0
 	}
@@ -62,7 +62,7 @@ type participant struct {
 func (u participant) present(now time.Time) bool { return now.Sub(u.Seen) < 2*renewInterval }
 
 // refund gives back a reserved handler start that was not used, unless a later start is already reserved.
-func (s *sharedState) refund(l meshtype.Limit, start time.Time) bool {
+func (s *sharedState) refund(l mesh.Limit, start time.Time) bool {
 	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
 		return false
 	}
@@ -72,7 +72,7 @@ func (s *sharedState) refund(l meshtype.Limit, start time.Time) bool {
 
 // uncontested reports whether a process may keep using its slots: no other process waits, and the limit is not
 // exceeded.
-func (s *sharedState) uncontested(l meshtype.Limit, me participant) bool {
+func (s *sharedState) uncontested(l mesh.Limit, me participant) bool {
 	running := 0
 	for _, u := range s.Queue {
 		running += u.Running
@@ -85,7 +85,7 @@ func (s *sharedState) uncontested(l meshtype.Limit, me participant) bool {
 
 // reserve records a process's demand and grants it n handler starts, the earliest at time first. It reports in changed
 // whether the state must be stored.
-func (s *sharedState) reserve(l meshtype.Limit, me participant, lease time.Duration) (n int, first time.Time, changed bool) {
+func (s *sharedState) reserve(l mesh.Limit, me participant, lease time.Duration) (n int, first time.Time, changed bool) {
 	now := me.Seen
 	interval := startInterval(l)
 	before := participant{Seen: now}
@@ -134,7 +134,7 @@ func (s *sharedState) reserve(l meshtype.Limit, me participant, lease time.Durat
 // Config describes one subscription in one process.
 type Config struct {
 	Subscription string
-	Limit        meshtype.Limit
+	Limit        mesh.Limit
 	AckWait      time.Duration // also how long a silent process keeps its slots
 	Bus          *bus.Bus
 	Bucket       *kv.Bucket                 // holds the shared state
@@ -200,7 +200,7 @@ func (l *Limiter) Run(ctx context.Context) {
 			l.mu.Unlock()
 		}
 		switch {
-		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:
+		case err != nil && !errors.Is(err, mesh.ErrConflict) && ctx.Err() == nil:
 			l.cfg.LogFault(err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
 			again = time.After(min(renewInterval, l.cfg.AckWait/4))
 		case err == nil && got.n > 0:
@@ -234,7 +234,7 @@ func (l *Limiter) reserve(ctx context.Context, me participant, unused time.Time)
 		got.uncontested = s.uncontested(limit, me)
 		return changed || refunded
 	})
-	l.failed = err != nil && !errors.Is(err, meshtype.ErrConflict)
+	l.failed = err != nil && !errors.Is(err, mesh.ErrConflict)
 	return got, err
 }
 

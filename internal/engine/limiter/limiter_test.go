@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // One process asks ten times as often as the others.
@@ -20,7 +20,7 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 			if p > 0 && ms%10 != p {
 				continue
 			}
-			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, participant{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
+			n, first, _ := state.reserve(mesh.Limit{Rate: 100}, participant{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
 			if n == 0 {
 				continue
 			}
@@ -39,7 +39,7 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 	t.Parallel()
 	var state sharedState
-	limit, now := meshtype.Limit{Rate: 1, Per: time.Hour}, time.Now()
+	limit, now := mesh.Limit{Rate: 1, Per: time.Hour}, time.Now()
 	reserve := func(at time.Time) (int, time.Time) {
 		n, first, _ := state.reserve(limit, participant{ID: "a", Waiting: 1, Seen: at}, time.Minute)
 		return n, first
@@ -67,7 +67,7 @@ func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
 		{Waiting: 1, Seen: now.Add(-time.Minute)}: true,
 	} {
 		state := sharedState{Queue: []participant{me, other}}
-		if got := state.uncontested(meshtype.Limit{Concurrency: 3}, me); got != want {
+		if got := state.uncontested(mesh.Limit{Concurrency: 3}, me); got != want {
 			t.Errorf("beside %+v: %t", other, got)
 		}
 	}
@@ -75,7 +75,7 @@ func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
 
 func TestRefundOfALateStartResumesTheRate(t *testing.T) {
 	t.Parallel()
-	l := New(Config{Limit: meshtype.Limit{Rate: 1, Per: time.Hour}})
+	l := New(Config{Limit: mesh.Limit{Rate: 1, Per: time.Hour}})
 	p, start := &Permit{granted: make(chan struct{})}, time.Now()
 	l.waiting = []*Permit{p, {}}
 	l.grantLocked(start)

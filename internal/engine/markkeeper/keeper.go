@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 const (
@@ -32,8 +32,8 @@ const (
 type Handler struct {
 	Subscription, Consumer, EventType string
 
-	NotedFor string           // see [marks.Reader]
-	DB       sibling.Database // nil unless the handler is transactional
+	NotedFor string             // see [marks.Reader]
+	DB       handlerdb.Database // nil unless the handler is transactional
 }
 
 // Keepers has a keeper for each database of a process.
@@ -42,9 +42,9 @@ type Keepers struct {
 	store      marks.Store
 	handlers   []Handler
 	all        []*keeper
-	byDatabase map[sibling.Database]*keeper // clients of the same database share a keeper
-	movedAway  sync.Map                     // has the readerKey of each consumer that another subscription owns now
-	canWait    sync.Map                     // has the name of each subscription that waits for a repair's approval
+	byDatabase map[handlerdb.Database]*keeper // clients of the same database share a keeper
+	movedAway  sync.Map                       // has the readerKey of each consumer that another subscription owns now
+	canWait    sync.Map                       // has the name of each subscription that waits for a repair's approval
 
 	changed func(subscription string) // it has begun or ceased to wait
 	reading slowlock.Mutex            // keeps an older state from replacing a newer one
@@ -127,7 +127,7 @@ type workKey struct {
 // the handlers take turns on it, and it may be a test's transaction. changed is called when a subscription begins or ceases
 // to wait.
 func New(b *bus.Bus, store marks.Store, handlers []Handler, changed func(subscription string)) *Keepers {
-	ks := &Keepers{bus: b, store: store, handlers: handlers, byDatabase: map[sibling.Database]*keeper{}, changed: changed}
+	ks := &Keepers{bus: b, store: store, handlers: handlers, byDatabase: map[handlerdb.Database]*keeper{}, changed: changed}
 	ks.repairs.Store(new(Repairs))
 	byIdentity := map[any]*keeper{}
 	for _, h := range handlers {
@@ -161,7 +161,7 @@ func (ks *Keepers) Start(ctx context.Context, started <-chan struct{}) (stop fun
 }
 
 // NoteSuccess records that a handler has succeeded with the event at stream sequence seq. db is as in [Handler].
-func (ks *Keepers) NoteSuccess(db sibling.Database, subscription string, e *event.Event, seq uint64) {
+func (ks *Keepers) NoteSuccess(db handlerdb.Database, subscription string, e *mesh.Event, seq uint64) {
 	k := ks.byDatabase[db]
 	if k == nil || e.Source == "" {
 		return
@@ -172,7 +172,7 @@ func (ks *Keepers) NoteSuccess(db sibling.Database, subscription string, e *even
 }
 
 // NoteEffect records that a handler, which has run for some time, has committed or found a note under a key.
-func (ks *Keepers) NoteEffect(db sibling.Database, subscription string, e *event.Event, key string, found bool, ran time.Duration) {
+func (ks *Keepers) NoteEffect(db handlerdb.Database, subscription string, e *mesh.Event, key string, found bool, ran time.Duration) {
 	k := ks.byDatabase[db]
 	if k == nil || e.Source == "" {
 		return

@@ -11,14 +11,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // After a change of server, the process that has lost an effect may be slow to say so, or dead. But the relay sends an
@@ -34,7 +34,7 @@ const (
 
 type lineKey struct{ source, consumer, aggregateType, aggregateID string }
 
-func lineOf(e *event.Event) lineKey {
+func lineOf(e *mesh.Event) lineKey {
 	return lineKey{e.Source, e.Consumer, e.AggregateType, e.AggregateID}
 }
 
@@ -125,7 +125,7 @@ func (k *keeper) readSent(ctx context.Context, reader readerKey, change *marks.C
 	return sent, nil
 }
 
-func describeSent(e *event.Event, streamSeq uint64) sentEvent {
+func describeSent(e *mesh.Event, streamSeq uint64) sentEvent {
 	shown := taps.Original(e)
 	sent := sentEvent{line: lineOf(e), id: e.ID, place: e.Sequence, streamSeq: streamSeq, notedFor: shown.Consumer}
 	for _, key := range []string{cmp.Or(shown.IdempotencyKey, "#"+shown.ID), "#" + shown.ID} {
@@ -136,8 +136,8 @@ func describeSent(e *event.Event, streamSeq uint64) sentEvent {
 }
 
 // handles reports whether the event's handler is transactional on the keeper's database.
-func (k *keeper) handles(subscription string, e *event.Event) bool {
-	for _, eventType := range []string{e.Type, event.AnyType} {
+func (k *keeper) handles(subscription string, e *mesh.Event) bool {
+	for _, eventType := range []string{e.Type, mesh.AnyType} {
 		for _, h := range k.keepers.handlers {
 			if h.Subscription == subscription && h.Consumer == e.Consumer && h.EventType == eventType {
 				return k.keepers.byDatabase[h.DB] == k
@@ -173,7 +173,7 @@ func withoutNotes(ctx context.Context, db marks.Database, subscription string, s
 
 // MissesEarlier reports whether the database lacks the effect of an earlier event of e's aggregate. The keeper then stores
 // that loss. e must be the head of its line, in the message with the given stream sequence.
-func (ks *Keepers) MissesEarlier(ctx context.Context, db sibling.Database, s sibling.Session, subscription string, e *event.Event, streamSeq uint64) bool {
+func (ks *Keepers) MissesEarlier(ctx context.Context, db handlerdb.Database, s handlerdb.Session, subscription string, e *mesh.Event, streamSeq uint64) bool {
 	k := ks.byDatabase[db]
 	if k == nil {
 		return false
@@ -205,7 +205,7 @@ func (ks *Keepers) MissesEarlier(ctx context.Context, db sibling.Database, s sib
 }
 
 // firstLost returns a settled event that has neither a note nor a reason to lack one, or nil.
-func (ks *Keepers) firstLost(ctx context.Context, s sibling.Session, standing marks.Standing, subscription string, settled []sentEvent) (*sentEvent, error) {
+func (ks *Keepers) firstLost(ctx context.Context, s handlerdb.Session, standing marks.Standing, subscription string, settled []sentEvent) (*sentEvent, error) {
 	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	settled, err := withoutNotes(ctx, s, subscription, settled)

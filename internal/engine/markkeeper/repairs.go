@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
 )
 
@@ -32,7 +32,7 @@ func (r *Repairs) Stops(subscription string) bool { return r.stopped[subscriptio
 func (ks *Keepers) Repairs() *Repairs { return ks.repairs.Load() }
 
 // HoldsTimers reports whether the flows of a database must not act on their timers yet.
-func (ks *Keepers) HoldsTimers(db sibling.Database) bool {
+func (ks *Keepers) HoldsTimers(db handlerdb.Database) bool {
 	return ks.Repairs().timers[ks.byDatabase[db]]
 }
 
@@ -164,7 +164,7 @@ func (k *keeper) answerDoubts(ctx context.Context) (synced bool) {
 
 // Doubts reports whether a database may have gone back in time, while its keeper has yet to find out. It compares the mark
 // if the connection is new.
-func (ks *Keepers) Doubts(ctx context.Context, db sibling.Database, s sibling.Session) bool {
+func (ks *Keepers) Doubts(ctx context.Context, db handlerdb.Database, s handlerdb.Session) bool {
 	k := ks.byDatabase[db]
 	if k == nil {
 		return false
@@ -195,7 +195,7 @@ func (ks *Keepers) Doubts(ctx context.Context, db sibling.Database, s sibling.Se
 }
 
 // ForgetSessions has the mark compared again on each connection. After an outage, one may lead to another database.
-func (ks *Keepers) ForgetSessions(db sibling.Database) {
+func (ks *Keepers) ForgetSessions(db handlerdb.Database) {
 	if k := ks.byDatabase[db]; k != nil {
 		k.mu.Lock()
 		defer k.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 )
@@ -84,7 +84,7 @@ func (r *Reader) Key() string {
 
 // IsFlow reports whether the reader is the runner of a flow.
 func (r *Reader) IsFlow() bool {
-	return !r.Tap && strings.HasPrefix(r.Consumer, sibling.FlowConsumerPrefix)
+	return !r.Tap && strings.HasPrefix(r.Consumer, wire.FlowConsumerPrefix)
 }
 
 // A reader's numbers are the counters of the raises that followed what they stand for.

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // EntryKey, followed by a source id, is the key of an [Entry].
@@ -39,7 +39,7 @@ type Entry struct {
 
 // Lookup returns the names of outboxes by source id. databases has the "database.schema" of each wanted id, if that is
 // known. An outbox that no admin server has named, or whose name NATS does not give in time, is called after its database.
-func Lookup(ctx context.Context, js jetstream.JetStream, names meshtype.Names, databases map[string]string) map[string]string {
+func Lookup(ctx context.Context, js jetstream.JetStream, names mesh.Names, databases map[string]string) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	entries := map[string]Entry{}
@@ -64,6 +64,6 @@ func Lookup(ctx context.Context, js jetstream.JetStream, names meshtype.Names, d
 }
 
 // Publish stores an outbox's name for the NATS users who cannot read the entries.
-func Publish(ctx context.Context, js jetstream.JetStream, names meshtype.Names, source, name string) error {
+func Publish(ctx context.Context, js jetstream.JetStream, names mesh.Names, source, name string) error {
 	return kv.Open(js, names.FloorsBucket()).Set(ctx, floors.OutboxName.Key(source), name)
 }

@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 const (
@@ -65,7 +65,7 @@ var (
 )
 
 // denied reports whether NATS has refused a request, as it does if the user may ack only the messages that it received.
-func denied(err error) bool { return errors.As(err, new(*meshtype.PermissionError)) }
+func denied(err error) bool { return errors.As(err, new(*mesh.PermissionError)) }
 
 // repair repeats the latest acks, and has the messages redelivered that no process holds.
 func (m *Member) repair(ctx context.Context) {

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -38,7 +38,7 @@ func TestCallIsClosedIfItsNaksAreDenied(t *testing.T) {
 	defer close(release)
 	m, _ := e.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil }))
 	e.Write(meshtest.Event("orders"))
-	engine := meshaccess.Engine(m)
+	engine := engine.Of(m)
 	var durable *jetstream.ConsumerInfo
 	meshtest.Await(t, "a delivery", func() bool {
 		durable, err = engine.Registry.DurableInfo(t.Context(), "own_orders")

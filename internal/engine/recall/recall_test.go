@@ -18,17 +18,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
-	"jetmesh/mesh/event"
 	"jetmesh/outbox"
 )
 
@@ -146,7 +145,7 @@ func nothingIsRecalledWhileAProcessIsSilent(e *env) {
 func nothingIsRecalledByAnUnlistedProcess(e *env) {
 	p := e.process()
 	meshtest.Await(e.t, "the process's record to be lost", func() bool {
-		return e.floors.Delete(e.Context(), string(floors.Process)+event.KeyToken(p.mesh.Instance())) == nil
+		return e.floors.Delete(e.Context(), string(floors.Process)+mesh.KeyToken(p.mesh.Instance())) == nil
 	})
 	e.lose()
 	recalled := e.call()
@@ -174,7 +173,7 @@ func ackForAFormerDurableIsNotRepeated(e *env) {
 	p := e.process()
 	e.lose()
 	p.stop()
-	engine := meshaccess.Engine(p.mesh)
+	engine := engine.Of(p.mesh)
 	m := recall.NewBoard(engine.Bus, engine.Registry).Member(recall.Config{Subscription: e.name, Durable: "own_" + e.name, AckWait: time.Hour})
 	durable := e.awaitDurable()
 	former := *durable

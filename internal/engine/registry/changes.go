@@ -14,12 +14,13 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A changeJournal records the progress of a change to running subscriptions, so that the same command can resume after
@@ -44,7 +45,7 @@ const (
 )
 
 func refuseChange(format string, args ...any) error {
-	return &meshtype.ChangeError{Reason: fmt.Sprintf(format, args...)}
+	return &mesh.ChangeError{Reason: fmt.Sprintf(format, args...)}
 }
 
 func unfinishedError(command string) error {
@@ -120,7 +121,7 @@ func (reg *Registry) runChange(ctx context.Context, command string, do func(cont
 func (reg *Registry) checkAdmin(ctx context.Context) error {
 	for _, stream := range []string{reg.bus.Names.EventsStream(), reg.ledger.Stream, reg.Checkpoints.Stream} {
 		if err := kv.Purge(ctx, reg.bus.JS, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
-			if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) {
+			if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 				return denied
 			}
 			return err
@@ -145,7 +146,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 				break
 			}
 		}
-		if errors.Is(err, meshtype.ErrConflict) || first != 0 && revision != first {
+		if errors.Is(err, mesh.ErrConflict) || first != 0 && revision != first {
 			return nil, nil, refuseChange("another command is changing subscribers: wait until it has ended")
 		}
 		if err = errors.Join(err, sleep(ctx, pollInterval)); err != nil {
@@ -182,7 +183,7 @@ func (reg *Registry) WhileLocked(ctx context.Context, do func(context.Context) e
 			defer unlock()
 			return do(locked)
 		}
-		if !errors.As(err, new(*meshtype.ChangeError)) {
+		if !errors.As(err, new(*mesh.ChangeError)) {
 			return err
 		}
 	}
@@ -228,7 +229,7 @@ func (reg *Registry) resume(ctx context.Context, j *changeJournal) error {
 		if _, err := reg.assign(ctx, name, func(a *Assignment) { a.Command = "" }); err != nil {
 			return err
 		}
-		if _, err := reg.setPause(ctx, name, until, ""); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
+		if _, err := reg.setPause(ctx, name, until, ""); err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 			return err
 		}
 		if _, err := reg.bus.JS.PurgeSubject(ctx, reg.Checkpoints.Stream, reg.Checkpoints.Subject(reportKey(name, "*"))); err != nil {

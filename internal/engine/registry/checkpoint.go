@@ -8,9 +8,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
 )
 
 // SetPosition sets the checkpoint to the durable's ack floor.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
 )
 
 // A claim records which subscription owns a name or a consumer, in the KV bucket mesh-floors. It is written by

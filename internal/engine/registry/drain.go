@@ -6,7 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/mesh"
 )
 
 // A Drain describes a command that needs a subscription to be paused, with none of its handlers running.
@@ -45,7 +46,7 @@ func (reg *Registry) Drain(ctx context.Context, d Drain, stopped func(ctx contex
 			return err
 		}
 		_, err = reg.awaitStopped(ctx, s.Durable, d.Wait, true)
-		if refusal := (*meshtype.ChangeError)(nil); errors.As(err, &refusal) {
+		if refusal := (*mesh.ChangeError)(nil); errors.As(err, &refusal) {
 			// The subscription stays paused, so correct the message.
 			return &BusyError{strings.Replace(refusal.Reason, "nothing was changed; ", "", 1)}
 		}

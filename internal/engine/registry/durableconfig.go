@@ -10,14 +10,15 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // DurableConfig returns the configuration of a subscription's durable. See [StartAtCheckpoint] for its start position.
-func DurableConfig(n meshtype.Names, subscription string, consumers []string, ackWait time.Duration, order Order) jetstream.ConsumerConfig {
+func DurableConfig(n mesh.Names, subscription string, consumers []string, ackWait time.Duration, order Order) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
 		filters = append(filters, n.ConsumerFilter(c))

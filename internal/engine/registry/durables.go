@@ -10,8 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/mesh"
 )
 
 // Metadata of a subscription's durable, by which relays know which consumers have a route. They are
@@ -47,7 +48,7 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 // DurableOf converts a JetStream consumer's info. It returns false if the consumer does not belong to a subscription.
 func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	cfg := info.Config
-	subscription, named := strings.CutPrefix(cfg.Durable, meshtype.Names{}.OwnerDurable(""))
+	subscription, named := strings.CutPrefix(cfg.Durable, mesh.Names{}.OwnerDurable(""))
 	if !named || cfg.Metadata[metaKind] != meshtype.KindOwner {
 		return meshtype.Durable{}, false
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/mesh/meshtype"
 )
 
 // metaFair holds a subscription's FairBy.

@@ -3,8 +3,8 @@ package registry
 import (
 	"context"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/mesh/meshtype"
 )
 
 // forgetFailures deletes a subscription's data in streams: records, decisions, its lease and dead letters.

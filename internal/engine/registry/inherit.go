@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Inherit makes a new owner of a consumer resume where the consumer's latest removed owner stopped, if that one has
@@ -110,7 +110,7 @@ func (reg *Registry) passOn(ctx context.Context, former, heir *meshtype.Checkpoi
 			return err
 		}
 	}
-	return eachReplay(ctx, stream, reg.bus.Names.ReplaySubject(former.Subscription, consumer, ">"), next, math.MaxUint64, func(_ *jetstream.RawStreamMsg, e event.Event) error {
+	return eachReplay(ctx, stream, reg.bus.Names.ReplaySubject(former.Subscription, consumer, ">"), next, math.MaxUint64, func(_ *jetstream.RawStreamMsg, e mesh.Event) error {
 		id := wire.ReplayID(e.ID, heir.Subscription, e.Generation)
 		return reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(heir.Subscription, consumer, e.Type), id))
 	})

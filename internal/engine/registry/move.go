@@ -11,18 +11,17 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/text/setting"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
-func moveCommand(mv meshtype.Move) string {
+func moveCommand(mv mesh.Move) string {
 	command := "jetmesh subs move " + mv.From + " " + mv.To
 	if len(mv.Consumers) > 0 {
 		command += " --subscribers " + strings.Join(mv.Consumers, ",")
@@ -39,7 +38,7 @@ type MoveStore interface {
 	// Stopped is called after the subscriptions have stopped.
 	Stopped(ctx context.Context, consumers []string) error
 	// Unsettled returns the stream sequences of the messages that are still to be handled.
-	Unsettled(ctx context.Context, messages []sibling.Delivered) ([]uint64, error)
+	Unsettled(ctx context.Context, messages []meshtype.Delivered) ([]uint64, error)
 }
 
 // A movePlan is all that is needed to finish a move when the former durables are gone.
@@ -56,7 +55,7 @@ type plannedOwner struct {
 }
 
 // MoveConsumers is the NATS side of outbox's Operator.Move.
-func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store MoveStore) (done meshtype.Moved, err error) {
+func (reg *Registry) MoveConsumers(ctx context.Context, mv mesh.Move, store MoveStore) (done mesh.Moved, err error) {
 	mv.Consumers = union(mv.Consumers, nil)
 	mv.Wait = cmp.Or(mv.Wait, defaultStopWait)
 	switch {
@@ -104,7 +103,7 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 
 // MoveDatabase is the NATS side of a move that keeps the subscription's name. It calls prepare with the consumers while
 // the subscription still runs, and stopped once its processes have stopped.
-func (reg *Registry) MoveDatabase(ctx context.Context, mv meshtype.Move, prepare, stopped func(context.Context, []string) error) (done meshtype.Moved, err error) {
+func (reg *Registry) MoveDatabase(ctx context.Context, mv mesh.Move, prepare, stopped func(context.Context, []string) error) (done mesh.Moved, err error) {
 	switch {
 	case len(mv.Consumers) > 0:
 		return done, check.Errorf("consumers", "need another subscription to go to: give a name other than %s", mv.From)
@@ -138,11 +137,11 @@ func (reg *Registry) MoveDatabase(ctx context.Context, mv meshtype.Move, prepare
 
 // checkMove looks up and validates both subscriptions. It sets done.Consumers, and done.Already if they have already
 // moved.
-func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *meshtype.Moved) (from, to meshtype.SubscriptionState, err error) {
+func (reg *Registry) checkMove(ctx context.Context, mv mesh.Move, done *mesh.Moved) (from, to meshtype.SubscriptionState, err error) {
 	if from, err = reg.Subscription(ctx, mv.From); err != nil {
 		return from, to, err
 	}
-	if to, err = reg.Subscription(ctx, mv.To); errors.Is(err, meshtype.ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
+	if to, err = reg.Subscription(ctx, mv.To); errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
 		to = meshtype.SubscriptionState{Name: mv.To, Kind: meshtype.KindOwner}
 		err = nil
 	}
@@ -169,7 +168,7 @@ func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *mesh
 }
 
 // planMove stops both subscriptions and computes where each will resume.
-func (reg *Registry) planMove(ctx context.Context, j *changeJournal, mv meshtype.Move, from, to meshtype.SubscriptionState, store MoveStore) (*movePlan, error) {
+func (reg *Registry) planMove(ctx context.Context, j *changeJournal, mv mesh.Move, from, to meshtype.SubscriptionState, store MoveStore) (*movePlan, error) {
 	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
 		return nil, err
 	}
@@ -262,10 +261,10 @@ func (reg *Registry) findUnsettled(ctx context.Context, d meshtype.Durable, filt
 	const maxBatch = 5000 // the most messages held in memory at once
 	source := streamread.Source{JS: reg.bus.JS, Stream: reg.bus.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
-		var batch []sibling.Delivered
+		var batch []meshtype.Delivered
 		err := source.Between(ctx, next, d.Delivered+1, func(msg *streamread.Message) bool {
-			if e, err := event.ParseMessage(msg.Header, msg.Data); err == nil {
-				batch = append(batch, sibling.Delivered{Source: e.Source, EventID: e.ID, Generation: e.Generation, StreamSeq: msg.Seq})
+			if e, err := mesh.ParseMessage(msg.Header, msg.Data); err == nil {
+				batch = append(batch, meshtype.Delivered{Source: e.Source, EventID: e.ID, Generation: e.Generation, StreamSeq: msg.Seq})
 			}
 			next = msg.Seq + 1
 			return len(batch) < maxBatch

@@ -10,11 +10,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // relayNoticeDelay is how long the durables of a move stay deleted. Relays count the stream's
@@ -118,7 +118,7 @@ func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer str
 	if len(h.Except) > 0 {
 		next = h.Except[0]
 	}
-	err = eachReplay(ctx, stream, filter, next, math.MaxUint64, func(msg *jetstream.RawStreamMsg, e event.Event) error {
+	err = eachReplay(ctx, stream, filter, next, math.MaxUint64, func(msg *jetstream.RawStreamMsg, e mesh.Event) error {
 		if h.Has(msg.Sequence, msg.Time) {
 			return nil
 		}

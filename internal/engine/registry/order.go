@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
 )
 
 // The keys of a durable's metadata that hold its order. Each is "true" or absent.

@@ -9,9 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // PauseSubscription stops a subscription's deliveries until a future time. See mesh.Mesh.PauseSubscription. by names the
@@ -82,7 +83,7 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 		return s, err
 	}
 	if s.Durable == nil {
-		return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, name)
+		return s, fmt.Errorf("%w with a durable: %.80q", mesh.ErrNoSubscription, name)
 	}
 	if until.IsZero() && !s.Durable.Paused {
 		reg.acceptLostPause(ctx, name)
@@ -122,7 +123,7 @@ func (reg *Registry) applyPause(ctx context.Context, durable string, until time.
 		case err != nil:
 			return s, err
 		case gone || s.Durable == nil:
-			return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, durable)
+			return s, fmt.Errorf("%w with a durable: %.80q", mesh.ErrNoSubscription, durable)
 		case s.Floor == nil || s.Floor.PausedUntil.Equal(until):
 			// A cluster answers before the durable's leader has applied the change, so its info may be a moment behind.
 			s.Durable.Paused = accepted.Paused
@@ -134,7 +135,7 @@ func (reg *Registry) applyPause(ctx context.Context, durable string, until time.
 		}
 		until = s.Floor.PausedUntil
 	}
-	return s, fmt.Errorf("mesh: pause or resume durable %s: %w", durable, meshtype.ErrConflict)
+	return s, fmt.Errorf("mesh: pause or resume durable %s: %w", durable, mesh.ErrConflict)
 }
 
 // ReconcilePauses pauses or resumes each durable to match its checkpoint. They can differ after a crash between the two
@@ -156,7 +157,7 @@ func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 			continue
 		}
 		reg.bus.Log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")
-		if err := reg.reconcilePause(ctx, s.Durable.Name); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
+		if err := reg.reconcilePause(ctx, s.Durable.Name); err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 			return err
 		}
 	}

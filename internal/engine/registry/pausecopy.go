@@ -11,11 +11,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A Pause is an operator's pause, with all that is needed to set it in an empty store. Postgres holds its JSON.
@@ -116,7 +117,7 @@ func (reg *Registry) restoreDurablePause(ctx context.Context, p Pause) error {
 	if exists {
 		_, err = reg.applyPause(ctx, durable, f.PausedUntil)
 	}
-	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, meshtype.ErrNoSubscription) {
+	if errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, mesh.ErrNoSubscription) {
 		return nil
 	}
 	return err

@@ -5,7 +5,7 @@ import (
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // Processes lists the processes that have registered themselves.
@@ -27,5 +27,5 @@ func reportKey(subscription, instance string) string {
 // Report stores this process's answer to a command that stops a subscription.
 func (reg *Registry) Report(ctx context.Context, subscription string, r StopReport) error {
 	r.Instance = reg.bus.Instance
-	return reg.Checkpoints.Set(ctx, reportKey(subscription, event.KeyToken(r.Instance)), r)
+	return reg.Checkpoints.Set(ctx, reportKey(subscription, mesh.KeyToken(r.Instance)), r)
 }

@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Destination is [Registry.Subscription] that also finds queues.
@@ -37,9 +38,9 @@ func (reg *Registry) noSubscription(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case found:
-		return fmt.Errorf("%w: %q %w", meshtype.ErrNoSubscription, name, errIsQueue)
+		return fmt.Errorf("%w: %q %w", mesh.ErrNoSubscription, name, errIsQueue)
 	}
-	return fmt.Errorf("%w: %.80q", meshtype.ErrNoSubscription, name)
+	return fmt.Errorf("%w: %.80q", mesh.ErrNoSubscription, name)
 }
 
 // setPause sets the pause of a subscription's durable or queue.

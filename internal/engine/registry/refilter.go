@@ -9,9 +9,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
 )
 
 // RefilterSubscription changes the consumers of a subscription. See mesh.Mesh.RefilterSubscription.

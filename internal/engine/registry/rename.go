@@ -11,15 +11,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/binding"
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // RenameSubscription gives a subscription another name. mesh.Mesh.RenameSubscription has the full contract.
@@ -38,7 +38,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		return fmt.Errorf("mesh: subscription %s was renamed to %s before", from, f.RenamedTo)
 	}
 	switch other, err := reg.Subscription(ctx, to); {
-	case errors.Is(err, meshtype.ErrNoSubscription):
+	case errors.Is(err, mesh.ErrNoSubscription):
 	case err != nil:
 		return err
 	case other.Floor == nil || !slices.ContainsFunc(other.Floor.Renames, func(r meshtype.Rename) bool { return r.From == from }):
@@ -117,21 +117,21 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 }
 
 func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
-	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e event.Event) error {
+	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e mesh.Event) error {
 		id := wire.ReplayID(e.ID, to, e.Generation)
 		return reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
 	})
 }
 
 // eachReplay calls fn with the matching events in a half-open range of sequences.
-func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, next, below uint64, fn func(*jetstream.RawStreamMsg, event.Event) error) error {
+func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, next, below uint64, fn func(*jetstream.RawStreamMsg, mesh.Event) error) error {
 	for {
 		msg, err := streamread.First(ctx, stream, filter, next)
 		if msg == nil || msg.Sequence >= below {
 			return err
 		}
 		next = msg.Sequence + 1
-		e, err := event.ParseMessage(msg.Header, msg.Data)
+		e, err := mesh.ParseMessage(msg.Header, msg.Data)
 		if err != nil {
 			continue // not a mesh event
 		}

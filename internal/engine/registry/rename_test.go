@@ -11,10 +11,11 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/testkit/natstest"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A process that still runs under the old name may write a record between its copy and the purge.
@@ -64,13 +65,13 @@ func TestCheckpointOfAnUnreadableDurableIsAnError(t *testing.T) {
 func newRegistry(t *testing.T) *Registry {
 	t.Helper()
 	_, nc := natstest.Start(t)
-	names, _ := meshtype.NewNames("")
-	b, err := bus.New(nc, names, bus.Config{Instance: "test", Logger: zerolog.Nop()})
+	m, err := mesh.New(nc, mesh.Config{Instance: "test", Logger: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	sizes := meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
-	if _, err := topology.New(b, sizes, false).ApplyTopology(t.Context(), sizes); err != nil {
+	b := bus.New(m)
+	sizes := mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
+	if _, err := topology.New(b, sizes, false).Apply(t.Context(), sizes); err != nil {
 		t.Fatal(err)
 	}
 	return New(b, ledger.New(b))

@@ -5,13 +5,13 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/mesh"
 )
 
 // SetCommand is the command line that gives a subscription these settings.
-func SetCommand(s meshtype.Settings, subscription string) string {
+func SetCommand(s mesh.Settings, subscription string) string {
 	command := "jetmesh subs set " + subscription
 	if s.AckWait != 0 {
 		command += " --ack-wait " + s.AckWait.String()
@@ -26,9 +26,9 @@ func SetCommand(s meshtype.Settings, subscription string) string {
 
 // SetSubscription changes the settings of a subscription while it runs. mesh.Mesh.SetSubscription has the full
 // contract.
-func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshtype.Settings, wait time.Duration) error {
+func (reg *Registry) SetSubscription(ctx context.Context, name string, to mesh.Settings, wait time.Duration) error {
 	switch {
-	case to == meshtype.Settings{}:
+	case to == mesh.Settings{}:
 		return check.Errorf("settings", "are empty: set AckWait or Ordered")
 	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > bounds.MaxWait):
 		return check.Errorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)

@@ -13,10 +13,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/binding"
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
@@ -118,7 +119,7 @@ func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o mesh
 // EndSubscription deletes a subscription's durable and releases its name and consumers. See mesh.Mesh.EndSubscription.
 func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) (done meshtype.Ended, err error) {
 	s, err := reg.Subscription(ctx, name)
-	if errors.Is(err, meshtype.ErrNoSubscription) {
+	if errors.Is(err, mesh.ErrNoSubscription) {
 		var c claim // a subscription may have a claim but no durable yet
 		_, claimed, getErr := reg.Checkpoints.Load(ctx, floors.Name.Key(name), &c)
 		if getErr != nil {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/mesh/meshtype"
 )
 
 // Taps reads the mesh's taps.

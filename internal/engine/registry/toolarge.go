@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
 )

@@ -12,13 +12,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/mesh"
 )
-
-// IDHeader is the header in which a subscriber's copy of an event carries the id of the published event. Package mesh
-// exports it as PublishedIDHeader.
-const IDHeader = "jetmesh-event-id"
 
 // An event that an operator has edited carries these headers. ReplacesHeader holds the id of the event that it
 // replaces. OriginalHeader holds the id of the copy with which a chain of edits began.
@@ -33,8 +29,8 @@ const MaxRun = 10_000
 // RunOf returns the run to which a subscriber's copy belongs. For an edited event it returns the run of the original
 // copy. It finds the run by recomputing the copy's id as the SQL function topic_copy_id does. isCopy is false
 // for an event that was written directly to a consumer, even if the event has a copy's headers.
-func RunOf(e *event.Event) (run int, isCopy bool) {
-	published, err := uuid.Parse(e.Headers[IDHeader])
+func RunOf(e *mesh.Event) (run int, isCopy bool) {
+	published, err := uuid.Parse(e.Headers[mesh.PublishedIDHeader])
 	if err != nil {
 		return 0, false
 	}
@@ -52,32 +48,32 @@ func RunOf(e *event.Event) (run int, isCopy bool) {
 	return 0, false
 }
 
-// maxHeaders leaves room for [IDHeader] among an event's 64 headers.
+// maxHeaders leaves room for [mesh.PublishedIDHeader] among an event's 64 headers.
 const maxHeaders = 63
 
 var longestConsumer, longestKey = strings.Repeat("c", bounds.MaxConsumer), strings.Repeat("k", 128)
 
 // LargestCopy returns the largest copy of e that any subscriber could get. If this copy is within the size limits, so
 // is every real copy. LargestCopy returns an error if e breaks a rule that applies only to published events.
-func LargestCopy(e *event.Event) (*event.Event, error) {
+func LargestCopy(e *mesh.Event) (*mesh.Event, error) {
 	if e.Consumer != "" {
-		return nil, &event.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one subscriber", e.Consumer)}
+		return nil, &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one subscriber", e.Consumer)}
 	}
 	if len(e.Headers) > maxHeaders {
-		return nil, &event.FieldError{Field: "headers", Reason: fmt.Sprintf("have %d entries, more than the limit of %d", len(e.Headers), maxHeaders)}
+		return nil, &mesh.FieldError{Field: "headers", Reason: fmt.Sprintf("have %d entries, more than the limit of %d", len(e.Headers), maxHeaders)}
 	}
 	for name := range e.Headers {
-		if strings.EqualFold(name, IDHeader) {
-			return nil, &event.FieldError{Field: "headers." + name, Reason: "is a header of the mesh itself"}
+		if strings.EqualFold(name, mesh.PublishedIDHeader) {
+			return nil, &mesh.FieldError{Field: "headers." + name, Reason: "is a header of the mesh itself"}
 		}
 	}
 	c := *e
 	c.Consumer = longestConsumer
 	// Keep an invalid key, so that validation reports it.
-	if e.IdempotencyKey == "" || event.ValidateKey(e.IdempotencyKey) == nil {
+	if e.IdempotencyKey == "" || mesh.ValidateKey(e.IdempotencyKey) == nil {
 		c.IdempotencyKey = longestKey
 	}
-	c.Headers = map[string]string{IDHeader: "00000000-0000-0000-0000-000000000000"}
+	c.Headers = map[string]string{mesh.PublishedIDHeader: "00000000-0000-0000-0000-000000000000"}
 	maps.Copy(c.Headers, e.Headers)
 	return &c, nil
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh/meshtype"
 )
 
 // MaxListedTenants bounds [meshtype.FairQueue].Tenants.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/mesh/meshtype"
 )
 
 // WebhookConsumer is the consumer that subscribes to published event types on behalf of webhook endpoints. Their router

@@ -15,7 +15,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 const maxRequests = 32 // limit on the concurrent NATS requests of one Store call
@@ -61,16 +61,16 @@ type Store struct {
 	bucket     *kv.Bucket
 	bucketName string
 	js         jetstream.JetStream
-	names      meshtype.Names
+	names      mesh.Names
 }
 
 // Open returns the store of a mesh. It sends no request.
-func Open(js jetstream.JetStream, names meshtype.Names) Store {
+func Open(js jetstream.JetStream, names mesh.Names) Store {
 	return In(kv.Open(js, names.FloorsBucket()), js, names)
 }
 
 // In is like [Open], for a caller that has already opened the bucket mesh-floors.
-func In(bucket *kv.Bucket, js jetstream.JetStream, names meshtype.Names) Store {
+func In(bucket *kv.Bucket, js jetstream.JetStream, names mesh.Names) Store {
 	return Store{bucket, names.FloorsBucket(), js, names}
 }
 

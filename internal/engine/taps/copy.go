@@ -10,10 +10,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 const infix = "-on-"
@@ -63,7 +63,7 @@ const HeaderRecorded = "jetmesh-recorded"
 
 // Original returns the event that a copy stands for. It keeps the copy's attempts and generation. Any other event is
 // returned as it is. The caller must modify neither.
-func Original(e *event.Event) *event.Event {
+func Original(e *mesh.Event) *mesh.Event {
 	value, isCopy := e.Headers[Header]
 	if !isCopy {
 		return e
@@ -104,10 +104,10 @@ const (
 
 // Copyable is the SQL condition that a tap may get outbox row o. It may not if the event is erased, or if an operator
 // has settled it before it was sent.
-const Copyable = `(o.content_type <> '` + event.ErasedContentType + `' and (o.published_at is not null or o.status in ('pending', 'dispatching', 'failed')))`
+const Copyable = `(o.content_type <> '` + mesh.ErasedContentType + `' and (o.published_at is not null or o.status in ('pending', 'dispatching', 'failed')))`
 
 // Takes is the SQL condition that row t of table tap has yet to look at outbox row o.
-const Takes = `(t.source = o.consumer and t.event_type in (o.event_type, '` + event.AnyType + `') and o.seq > t.place)`
+const Takes = `(t.source = o.consumer and t.event_type in (o.event_type, '` + mesh.AnyType + `') and o.seq > t.place)`
 
 // InInheritedPeriod is the SQL condition that outbox row o was sent in a [Period] of row t of table tap. The margin is
 // clockskew.Servers.

@@ -13,14 +13,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // spareBytes leaves the stream less than half full. Beyond that, all queues are cut short.
@@ -116,7 +116,7 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap, since
 		if !isOwn && !slices.Contains(t.consumers(), consumer) {
 			continue
 		}
-		err := c.eachEvent(ctx, t, c.bus.Names.ConsumerFilter(consumer), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+		err := c.eachEvent(ctx, t, c.bus.Names.ConsumerFilter(consumer), 0, func(msg *streamread.Message, ev *mesh.Event) (bool, error) {
 			if !msg.Time.Before(until) {
 				return false, nil
 			}
@@ -151,7 +151,7 @@ func (c *Conversion) copyBacklog(ctx context.Context, e *endpoint, t *tap, since
 // copyReplays copies the tap's replays and refills. For those that do not fit, it returns a gap from the oldest event on.
 func (c *Conversion) copyReplays(ctx context.Context, e *endpoint, t *tap, q *queue) (gaps []gap, err error) {
 	since, until := map[string]time.Time{}, time.Time{} // by consumer
-	err = c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+	err = c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, ev *mesh.Event) (bool, error) {
 		isEarlier := t.name != e.queue() && hookstream.WrittenAt(ev.ID, ev.Time).Before(e.CreatedAt.Add(-clockskew.Servers)) // a router's refill
 		if !t.awaits(msg.Seq) || !e.passes(ev) || isEarlier || !slices.Contains(e.Consumers, ev.Consumer) {
 			return true, nil

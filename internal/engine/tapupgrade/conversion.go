@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/topology"
@@ -20,7 +21,6 @@ import (
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
 )
 
 // A Conversion converts the taps and endpoints of one mesh.

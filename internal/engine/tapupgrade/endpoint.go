@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/tenant"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // An endpoint has the stored fields that the conversion needs. A document has them flat, or under "v2".
@@ -35,7 +35,7 @@ type endpoint struct {
 func (e *endpoint) queue() string { return hookstream.QueuePrefix + e.ID }
 
 // passes reports whether an event passes the endpoint's filters. The sender decides whether it is allowed.
-func (e *endpoint) passes(ev *event.Event) bool {
+func (e *endpoint) passes(ev *mesh.Event) bool {
 	for name, value := range e.Match {
 		if ev.Headers[name] != value {
 			return false

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // declareRouters lets the relays copy the endpoints' events from a division on. It returns the time of the division, which is an
@@ -22,7 +22,7 @@ func (c *Conversion) declareRouters(ctx context.Context, list []*endpoint, d div
 		if source != subscribers.WebhookConsumer {
 			consumer := taps.RouterConsumer(source)
 			routers[consumer] = taps.Tap{Source: source, Inherited: d.inherited(hookstream.RouterOf(source), d.at, d.next)}
-			routers.Declare(consumer, taps.Declaration{Source: source, Types: []string{event.AnyType}})
+			routers.Declare(consumer, taps.Declaration{Source: source, Types: []string{mesh.AnyType}})
 		}
 		// A router only postpones events, so its records have no history.
 		if _, err := c.bus.JS.PurgeSubject(ctx, c.ledger.Stream, c.ledger.RecordSubject(hookstream.RouterOf(source), "*")); err != nil {
@@ -64,7 +64,7 @@ func (c *Conversion) convertRouter(ctx context.Context, source string, list []*e
 	})
 	waiting := map[*endpoint]bool{}
 	for _, filter := range []string{c.bus.Names.ConsumerFilter(source), c.bus.Names.ReplayFilter(t.name)} {
-		err := c.eachEvent(ctx, t, filter, 0, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+		err := c.eachEvent(ctx, t, filter, 0, func(msg *streamread.Message, ev *mesh.Event) (bool, error) {
 			for _, e := range list {
 				waiting[e] = waiting[e] || t.awaits(msg.Seq) && e.passes(ev)
 			}
@@ -97,7 +97,7 @@ func (c *Conversion) convertRouter(ctx context.Context, source string, list []*e
 // would route them again.
 func (c *Conversion) dropRouted(ctx context.Context, t *tap, until time.Time) error {
 	filter, next := c.bus.Names.ConsumerFilter(subscribers.WebhookConsumer), t.events.CachedInfo().State.LastSeq+1
-	err := c.eachEvent(ctx, t, filter, next, func(msg *streamread.Message, _ *event.Event) (bool, error) {
+	err := c.eachEvent(ctx, t, filter, next, func(msg *streamread.Message, _ *mesh.Event) (bool, error) {
 		if !msg.Time.Before(until) {
 			next = msg.Seq
 		}

@@ -11,11 +11,11 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A division is a point in the events stream. The relays copy all that is sent after it.
@@ -104,11 +104,11 @@ func (c *Conversion) positionIn(ctx context.Context, t *tap, source string, d di
 
 // recordUnacked stores a record of each unacked event that no period covers: those that were delivered, and replays.
 func (c *Conversion) recordUnacked(ctx context.Context, t *tap) error {
-	record := func(msg *streamread.Message, e *event.Event) (more bool, err error) {
+	record := func(msg *streamread.Message, e *mesh.Event) (more bool, err error) {
 		if t.awaits(msg.Seq) {
 			_, err = c.ledger.Store(ctx, ledger.NewRecord(e, t.name, c.bus.Now()), 0)
 		}
-		if errors.Is(err, meshtype.ErrConflict) {
+		if errors.Is(err, mesh.ErrConflict) {
 			err = nil
 		}
 		return true, err
@@ -120,7 +120,7 @@ func (c *Conversion) recordUnacked(ctx context.Context, t *tap) error {
 			}
 		}
 	}
-	return c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, e *event.Event) (bool, error) {
+	return c.eachEvent(ctx, t, c.bus.Names.ReplayFilter(t.name), 0, func(msg *streamread.Message, e *mesh.Event) (bool, error) {
 		if !slices.Contains(t.consumers(), e.Consumer) { // an interrupted conversion has let the relays begin
 			return true, nil
 		}

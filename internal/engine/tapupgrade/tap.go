@@ -10,12 +10,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A tap is the stored position of a tap, a router or an endpoint.
@@ -203,7 +203,7 @@ func (c *Conversion) addRetrying(ctx context.Context, t *tap) error {
 		return err
 	}
 	for _, filter := range registry.FiltersOf(t.info.Config) {
-		err := c.eachEvent(ctx, t, filter, t.info.Delivered.Stream+1, func(msg *streamread.Message, ev *event.Event) (bool, error) {
+		err := c.eachEvent(ctx, t, filter, t.info.Delivered.Stream+1, func(msg *streamread.Message, ev *mesh.Event) (bool, error) {
 			if !recorded[ev.ID] {
 				return true, nil
 			}
@@ -223,11 +223,11 @@ func (c *Conversion) addRetrying(ctx context.Context, t *tap) error {
 
 // eachEvent calls fn for a filter's messages from the tap's position on, until fn returns false. A before of 0 means
 // the stream's end. The events are as a tap handles them.
-func (c *Conversion) eachEvent(ctx context.Context, t *tap, filter string, before uint64, fn func(*streamread.Message, *event.Event) (bool, error)) (failed error) {
+func (c *Conversion) eachEvent(ctx context.Context, t *tap, filter string, before uint64, fn func(*streamread.Message, *mesh.Event) (bool, error)) (failed error) {
 	isReplay := filter == c.bus.Names.ReplayFilter(t.name)
 	source := streamread.Source{JS: c.bus.JS, Stream: c.bus.Names.EventsStream(), Subject: filter}
 	err := source.Between(ctx, t.from, before, func(msg *streamread.Message) (more bool) {
-		ev, err := event.ParseMessage(msg.Header, msg.Data)
+		ev, err := mesh.ParseMessage(msg.Header, msg.Data)
 		if err != nil { // no event, so nobody gets it
 			return true
 		}

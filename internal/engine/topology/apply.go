@@ -14,9 +14,10 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
@@ -34,13 +35,13 @@ func (m *Manager) compareLimitsAfter(ctx context.Context, err error) error {
 }
 
 func (m *Manager) ensureTopology(ctx context.Context) error {
-	err := m.verifyForWork(ctx, meshtype.Topology{})
+	err := m.verifyForWork(ctx, mesh.Topology{})
 	if missing := (*meshtype.TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
 		var states []meshtype.StreamState
-		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleRelay))
+		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(mesh.RoleRelay))
 		if !bus.Unreachable(err) && slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamDiffers }) {
 			// Another process may have just created the streams with other sizes, so ignore sizes.
-			return m.verifyForWork(ctx, meshtype.Topology{})
+			return m.verifyForWork(ctx, mesh.Topology{})
 		}
 	}
 	return err
@@ -50,19 +51,30 @@ func (m *Manager) ensureTopology(ctx context.Context) error {
 // set.
 func (m *Manager) VerifyAtStartup(ctx context.Context) error {
 	if m.createStreams {
-		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
+		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(mesh.RoleHandler))
 		return err
 	}
 	return m.compareLimitsAfter(ctx, m.verifyForWork(ctx, m.configured))
 }
 
-// ApplyTopology is mesh.Mesh.ApplyTopology with a result for each stream. The list is empty if it failed before the
-// first stream, as on a server without JetStream.
-func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) ([]meshtype.StreamState, error) {
-	return m.applyStreams(ctx, t, m.bus.RoleOr(meshtype.RoleAdmin))
+// ApplyTopology creates missing streams and buckets and verifies the existing ones. It reports all differences at once,
+// each as a [meshtype.TopologyError]. Many processes may call it at once. It waits up to 30 seconds for a cluster to form
+// or elect a leader.
+//
+// In the admin role it also sets a stream's unset consumer limit, and upgrades what an old release has stored. It
+// refuses that upgrade while handlers of such a release run.
+func (m *Manager) ApplyTopology(ctx context.Context, t mesh.Topology) error {
+	_, err := m.Apply(ctx, t)
+	return err
 }
 
-func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r meshtype.Role) ([]meshtype.StreamState, error) {
+// Apply is ApplyTopology with a result for each stream. The list is empty if it failed before the
+// first stream, as on a server without JetStream.
+func (m *Manager) Apply(ctx context.Context, t mesh.Topology) ([]meshtype.StreamState, error) {
+	return m.applyStreams(ctx, t, m.bus.RoleOr(mesh.RoleAdmin))
+}
+
+func (m *Manager) applyStreams(ctx context.Context, t mesh.Topology, r mesh.Role) ([]meshtype.StreamState, error) {
 	created := map[string]bool{} // the streams that this call created, kept across retries
 	var states []meshtype.StreamState
 	for {
@@ -78,12 +90,12 @@ func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r mesht
 	}
 }
 
-func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r meshtype.Role, created map[string]bool) ([]meshtype.StreamState, error) {
+func (m *Manager) applyTopology(ctx context.Context, t mesh.Topology, r mesh.Role, created map[string]bool) ([]meshtype.StreamState, error) {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, err
 	}
 	var upgrade Upgrade
-	if r == meshtype.RoleAdmin {
+	if r == mesh.RoleAdmin {
 		var err error
 		if upgrade, err = m.PlanUpgrade(ctx); err != nil {
 			return nil, err
@@ -134,7 +146,7 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 
 // applyStream creates a missing stream from full, which includes the defaults, if mayCreate agrees. It compares the
 // stream with want.
-func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshtype.Role, want, full jetstream.StreamConfig,
+func (m *Manager) applyStream(ctx context.Context, t mesh.Topology, r mesh.Role, want, full jetstream.StreamConfig,
 	created map[string]bool, mayCreate func() bool) (note string, err error) {
 	s, err := m.bus.JS.Stream(ctx, want.Name)
 	if m.worksWithout(r, want.Name, err) {
@@ -149,7 +161,7 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 			s, err = m.bus.JS.Stream(ctx, want.Name)
 		}
 	}
-	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) && natsrights.Plain(denied.Subject) == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
+	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) && natsrights.Plain(denied.Subject) == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
 		return "", &meshtype.TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
 	}
 	if err != nil {
@@ -160,31 +172,31 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 		note = fmt.Sprintf("has no size limit, and none was set; %d bytes are enough", full.MaxBytes)
 	}
 	err = m.compareOwnStream(want, got)
-	if err == nil && r == meshtype.RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
+	if err == nil && r == mesh.RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
 		err = m.allowConsumers(ctx, want.Name)
 	}
 	if t.Replicas != 0 && got.Replicas > t.Replicas {
 		note = fmt.Sprintf("keeps its %d replicas; `jetmesh topology apply --change --replicas %d` lowers the number", got.Replicas, t.Replicas)
 	}
-	if err == nil && r == meshtype.RoleAdmin && got.Replicas == t.Replicas {
+	if err == nil && r == mesh.RoleAdmin && got.Replicas == t.Replicas {
 		err = m.storeGivenReplicas(ctx, got, t.Replicas)
 	}
 	return note, err
 }
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
-func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error {
+func (m *Manager) VerifyTopology(ctx context.Context, t mesh.Topology) error {
 	return m.verify(ctx, t, m.streamsOfUser(ctx, t), func(string, error) bool { return false })
 }
 
 // verifyForWork is [Manager.VerifyTopology] for a process that is about to work.
-func (m *Manager) verifyForWork(ctx context.Context, t meshtype.Topology) error {
+func (m *Manager) verifyForWork(ctx context.Context, t mesh.Topology) error {
 	return m.verify(ctx, t, m.streamsOfRole(t), func(stream string, err error) bool {
-		return m.worksWithout(m.bus.RoleOr(meshtype.RoleHandler), stream, err)
+		return m.worksWithout(m.bus.RoleOr(mesh.RoleHandler), stream, err)
 	})
 }
 
-func (m *Manager) verify(ctx context.Context, t meshtype.Topology, all []jetstream.StreamConfig, ignore func(stream string, err error) bool) error {
+func (m *Manager) verify(ctx context.Context, t mesh.Topology, all []jetstream.StreamConfig, ignore func(stream string, err error) bool) error {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
@@ -208,14 +220,14 @@ func (m *Manager) verify(ctx context.Context, t meshtype.Topology, all []jetstre
 // names the missing ones, or the reason why JetStream is unavailable. It compares no settings. A stream that this user
 // may not look up counts as usable.
 func (m *Manager) CheckStreams(ctx context.Context) error {
-	all := m.streamsOfRole(meshtype.Topology{})
+	all := m.streamsOfRole(mesh.Topology{})
 	missing := make([]error, len(all))
 	streams := func() error {
 		return bus.EachTogether(len(all), func(i int) error {
 			switch info, err := m.bus.JS.ReplicaState(ctx, all[i].Name); {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
 				missing[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
-			case errors.Is(err, nats.ErrPermissionViolation), m.worksWithout(m.bus.RoleOr(meshtype.RoleHandler), all[i].Name, err):
+			case errors.Is(err, nats.ErrPermissionViolation), m.worksWithout(m.bus.RoleOr(mesh.RoleHandler), all[i].Name, err):
 			case err != nil:
 				return fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
 			case !natsconn.HasQuorum(info):
@@ -238,7 +250,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 }
 
 // checkTopology checks the server and the settings, before any stream is looked up.
-func (m *Manager) checkTopology(ctx context.Context, t meshtype.Topology) error {
+func (m *Manager) checkTopology(ctx context.Context, t mesh.Topology) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err
 	}

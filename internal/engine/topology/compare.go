@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh/meshtype"
 )
 
 // compareOwnStream is like compareStream, but tolerates the known differences of some streams.

@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // maxConsumers is the consumer limit of the mesh's streams. The server's default is 1,000, and each subscription and
@@ -34,7 +34,7 @@ const fallbackMaxBytes = 128 << 20
 
 // createStream creates a stream, lowering any default that exceeds a server limit. It never lowers the explicit
 // settings in asked.
-func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
+func (m *Manager) createStream(ctx context.Context, t mesh.Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
 	if cfg.Replicas, err = m.newReplicas(ctx, t); err != nil {
 		return nil, err
 	}

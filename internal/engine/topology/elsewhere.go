@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/setting"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // probeTimeout bounds the wait for a stream's answer. It passes only if a plain subscriber listens to the subject.
@@ -34,7 +34,7 @@ func (m *Manager) checkNotElsewhere(ctx context.Context) error {
 		{n.OutcomeSubject("probe"), n.OutcomesStream()},
 		{n.Prefix() + ".replay.probe", n.EventsStream()},
 	}
-	if role := m.bus.Role; role == meshtype.RoleRelay || role == meshtype.RoleAdmin {
+	if role := m.bus.Role; role == mesh.RoleRelay || role == mesh.RoleAdmin {
 		slices.Reverse(probes) // avoids a denial if the user's rights are unknown
 	}
 	for _, probe := range probes {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A Manager creates, compares and changes the streams of one mesh.
@@ -14,17 +14,17 @@ type Manager struct {
 	Conversion Conversion // the upgrade's work on webhook endpoints, which needs the layers above
 
 	bus           *bus.Bus
-	configured    meshtype.Topology // a zero size is not compared with the stream
-	createStreams bool              // create missing streams at startup
+	configured    mesh.Topology // a zero size is not compared with the stream
+	createStreams bool          // create missing streams at startup
 }
 
 // New takes Topology and CreateStreams of mesh.Config.
-func New(b *bus.Bus, configured meshtype.Topology, createStreams bool) *Manager {
+func New(b *bus.Bus, configured mesh.Topology, createStreams bool) *Manager {
 	return &Manager{bus: b, configured: configured, createStreams: createStreams}
 }
 
 // withDefaults fills in unset fields, for streams that are to be created.
-func withDefaults(t meshtype.Topology) meshtype.Topology {
+func withDefaults(t mesh.Topology) mesh.Topology {
 	t.Replicas = cmp.Or(t.Replicas, 1)
 	t.MaxBytes = cmp.Or(t.MaxBytes, 4<<30)
 	t.MaxDeadBytes = cmp.Or(t.MaxDeadBytes, 1<<30)
@@ -39,7 +39,7 @@ func withDefaults(t meshtype.Topology) meshtype.Topology {
 
 // sizesToCreate is withDefaults for this mesh. Webhook streams that join an existing mesh follow its sizes, which may be
 // all that its account allows.
-func (m *Manager) sizesToCreate(ctx context.Context, t meshtype.Topology) meshtype.Topology {
+func (m *Manager) sizesToCreate(ctx context.Context, t mesh.Topology) mesh.Topology {
 	full := withDefaults(t)
 	if s, err := m.bus.JS.Stream(ctx, m.bus.Names.OutcomesStream()); err == nil && t.MaxLedger == 0 { // a later lookup reports the error
 		t.MaxLedger = max(s.CachedInfo().Config.MaxBytes, 0)

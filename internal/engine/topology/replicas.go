@@ -12,10 +12,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // SafeReplicas is the number of replicas with which a stream outlives the loss of a server.
@@ -27,7 +28,7 @@ const replicasKey = "jetmesh.replicas"
 
 // WithGivenReplicas returns a stream's metadata with the number of replicas that an operator has given, if that belongs
 // there. 0 means that none was given.
-func WithGivenReplicas(n meshtype.Names, cfg jetstream.StreamConfig, replicas int) map[string]string {
+func WithGivenReplicas(n mesh.Names, cfg jetstream.StreamConfig, replicas int) map[string]string {
 	if replicas == 0 || cfg.Name != kv.Stream(n.FloorsBucket()) {
 		return cfg.Metadata
 	}
@@ -67,7 +68,7 @@ func (m *Manager) storeGivenReplicas(ctx context.Context, got jetstream.StreamCo
 
 // newReplicas returns the number of replicas that a missing stream gets: that of t, or else of the mesh's first stream
 // that exists. A new mesh gets three in a cluster, unless the account allows only one.
-func (m *Manager) newReplicas(ctx context.Context, t meshtype.Topology) (int, error) {
+func (m *Manager) newReplicas(ctx context.Context, t mesh.Topology) (int, error) {
 	if t.Replicas != 0 {
 		return t.Replicas, nil
 	}
@@ -169,7 +170,7 @@ func (m *Manager) Replicate(ctx context.Context) (states []meshtype.StreamState,
 			return states, fmt.Errorf("mesh: replicate stream %s: %w", s.Config.Name, err)
 		}
 		st := meshtype.StreamState{Stream: s.Config.Name, State: meshtype.StreamExists}
-		switch denied, isDenied := errors.AsType[*meshtype.PermissionError](refusal); {
+		switch denied, isDenied := errors.AsType[*mesh.PermissionError](refusal); {
 		case refusal == nil:
 			st.State = meshtype.StreamChanged
 			st.Note = fmt.Sprintf("num_replicas from %d to %d", s.Config.Replicas, SafeReplicas)
@@ -227,7 +228,7 @@ func (m *Manager) replicate(ctx context.Context, cfg jetstream.StreamConfig) (re
 	}
 	err = m.bus.JS.SetStreamFields(ctx, cfg.Name, map[string]any{"num_replicas": SafeReplicas})
 	refused := errors.As(err, new(*jetstream.APIError)) && (bus.CannotPlace(err) || !bus.Unreachable(err))
-	if refused || errors.As(err, new(*meshtype.PermissionError)) {
+	if refused || errors.As(err, new(*mesh.PermissionError)) {
 		return bus.ExplainPlacement(err), nil
 	}
 	return nil, err
@@ -238,6 +239,6 @@ func isStandalone(err error) bool { return errors.Is(bus.ExplainPlacement(err), 
 // worksWithout reports whether a process of this role can ignore the failed lookup of a stream. No event needs the audit
 // log, which may be the one stream without replicas, because no role may change it. An admin must create a missing log,
 // and so needs NATS's word that it exists.
-func (m *Manager) worksWithout(r meshtype.Role, stream string, err error) bool {
-	return stream == m.bus.Names.AuditStream() && (bus.StreamOffline(err) || r != meshtype.RoleAdmin && bus.Unreachable(err))
+func (m *Manager) worksWithout(r mesh.Role, stream string, err error) bool {
+	return stream == m.bus.Names.AuditStream() && (bus.StreamOffline(err) || r != mesh.RoleAdmin && bus.Unreachable(err))
 }

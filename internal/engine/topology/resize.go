@@ -11,17 +11,18 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // ChangeStreams is [Manager.ApplyTopology] that also gives existing streams the replicas and sizes that t sets.
 // mesh.Mesh.ChangeStreams has the full contract.
-func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
+func (m *Manager) ChangeStreams(ctx context.Context, t mesh.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
 	for _, cfg := range requiredStreams(t, m.bus.Names) {
 		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
@@ -35,7 +36,7 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 			return nil, check.Errorf("size", "of %s must be a positive number of bytes, not %d", name, size)
 		}
 	}
-	states, err := m.applyStreams(ctx, t, meshtype.RoleAdmin)
+	states, err := m.applyStreams(ctx, t, mesh.RoleAdmin)
 	if len(states) == 0 {
 		return nil, err
 	}
@@ -124,7 +125,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 		return changes, nil
 	}
 	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]any{"num_replicas": replicas, "max_bytes": size, "max_msgs_per_subject": depth, "metadata": metadata})
-	if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
+	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // CheckRights returns a [*meshtype.PermissionError] if the connection's user cannot do the main work of
@@ -20,11 +20,11 @@ func (m *Manager) CheckRights(ctx context.Context) error {
 	n := m.bus.Names
 	var needed []string
 	switch m.bus.Role {
-	case meshtype.RoleRelay:
+	case mesh.RoleRelay:
 		needed = append([]string{n.Prefix() + ".events.>"}, ConsumeSubjects(n.OutcomesStream(), "*")...)
-	case meshtype.RoleHandler, meshtype.RoleWebhook:
+	case mesh.RoleHandler, mesh.RoleWebhook:
 		needed = append(ConsumeSubjects(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
-	case meshtype.RoleAdmin:
+	case mesh.RoleAdmin:
 		needed = []string{n.AuditSubject("*", "*"), "$KV." + n.AdminBucket() + ".>"}
 	default:
 		return nil
@@ -39,10 +39,10 @@ func ConsumeSubjects(stream, durable string) []string {
 
 // RequireRights returns a permission error for the first subject that the rights do not allow, and names the role's
 // user.
-func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
+func (m *Manager) RequireRights(rights natsrights.Rights, role mesh.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.AllowsSome(shortIfAck(subject)) && !m.allowsLongAck(rights, subject) {
-			denied := &meshtype.PermissionError{Subject: natsrights.InDomain(rights.Domain, subject), User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
+			denied := &mesh.PermissionError{Subject: natsrights.InDomain(rights.Domain, subject), User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.bus.Names.User(role))
 		}
 	}

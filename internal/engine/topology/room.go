@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // minTotalBytes is the smallest total size whose smallest stream still holds a few messages of 1 MiB.
@@ -20,7 +20,7 @@ const minTotalBytes = 128 << 20
 
 // Divide returns the sizes at which all streams of a mesh reserve at most total bytes on
 // one replica. The proportions are about those of the defaults. No size exceeds maxStream, unless that is 0.
-func Divide(total, maxStream int64) (t meshtype.Topology, err error) {
+func Divide(total, maxStream int64) (t mesh.Topology, err error) {
 	if total < minTotalBytes {
 		return t, check.Errorf("totalBytes", "must be at least %d, not %d", minTotalBytes, total)
 	}
@@ -30,7 +30,7 @@ func Divide(total, maxStream int64) (t meshtype.Topology, err error) {
 	t.WebhookQueueBytes = t.MaxLedger
 	t.WebhookFailureBytes = min(t.MaxLedger, maxAttemptsBytes)
 	rest := total
-	for _, cfg := range requiredStreams(t, meshtype.Names{})[1:] { // all but the events stream
+	for _, cfg := range requiredStreams(t, mesh.Names{})[1:] { // all but the events stream
 		rest -= cmp.Or(cfg.MaxBytes, min(t.MaxLedger, fallbackMaxBytes))
 	}
 	t.MaxBytes = capped(rest)
@@ -40,7 +40,7 @@ func Divide(total, maxStream int64) (t meshtype.Topology, err error) {
 // checkRoom returns an error if the account's limits leave no room for the missing streams, so that none is created.
 // A server does not report its own max_file_store, nor what the replicas of streams reserve in an account without
 // tiers, so a creation can still fail.
-func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
+func (m *Manager) checkRoom(ctx context.Context, t mesh.Topology) error {
 	if !m.bus.JS.Rights(ctx, m.bus.Log).AllowsAll(jetstream.DefaultAPIPrefix + "STREAM.CREATE." + m.bus.Names.EventsStream()) {
 		return nil // the refused creation says more
 	}
@@ -57,7 +57,7 @@ func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
 }
 
 // roomFor returns an error if the account cannot hold the missing streams with this number of replicas.
-func (m *Manager) roomFor(ctx context.Context, account *jetstream.AccountInfo, t meshtype.Topology, replicas int) error {
+func (m *Manager) roomFor(ctx context.Context, account *jetstream.AccountInfo, t mesh.Topology, replicas int) error {
 	tier, name, ok := natsconn.TierOf(account, replicas)
 	if !ok {
 		return fmt.Errorf("mesh: the NATS account has no tier %s with file storage: have it added, or set %s to a tier that the account has",

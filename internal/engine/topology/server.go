@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/natsrights"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // minServerVersion is the oldest server with no known authorization hole in the JetStream API and no known message loss
@@ -37,7 +37,7 @@ func (m *Manager) CheckServer(ctx context.Context) error {
 	}
 	if _, err := m.bus.JS.AccountInfo(ctx); err != nil {
 		domain := m.bus.JS.Domain()
-		if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && natsrights.Plain(denied.Subject) != denied.Subject {
+		if denied, ok := errors.AsType[*mesh.PermissionError](err); ok && natsrights.Plain(denied.Subject) != denied.Subject {
 			return fmt.Errorf("%w; a leaf node's users need those of `jetmesh topology permissions --nats-domain %s`", err, strings.Split(denied.Subject, ".")[1])
 		}
 		if m.bus.Conn.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || bus.Unreachable(err)) {

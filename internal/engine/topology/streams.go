@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Limits on command hints, the messages that wake an executor. A hint holds only a command's id and a trace. Without a
@@ -37,7 +37,7 @@ const maxDefaultQueueBytes = 512 << 20
 
 // requiredStreams returns the streams that every mesh has. Processes refuse a stream that is missing or differs in more
 // than its size, so a change here needs a conversion of existing meshes.
-func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
+func requiredStreams(t mesh.Topology, n mesh.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{
 			Name: name, Subjects: subjects, Replicas: t.Replicas,
@@ -149,16 +149,16 @@ func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamCo
 
 // streamsOfRole returns the streams that this process needs for its work. Only the roles webhook and admin may look up
 // those of package hookstream.
-func (m *Manager) streamsOfRole(t meshtype.Topology) []jetstream.StreamConfig {
+func (m *Manager) streamsOfRole(t mesh.Topology) []jetstream.StreamConfig {
 	all, hooks := requiredStreams(t, m.bus.Names), hookstream.Of(m.bus.Names)
-	if m.bus.Role == meshtype.RoleWebhook || m.bus.Role == meshtype.RoleAdmin {
+	if m.bus.Role == mesh.RoleWebhook || m.bus.Role == mesh.RoleAdmin {
 		return all
 	}
 	return slices.DeleteFunc(all, func(s jetstream.StreamConfig) bool { return s.Name == hooks.Queues() || s.Name == hooks.Failures() })
 }
 
 // streamsOfUser is like streamsOfRole, but has all streams if the NATS user may look them up or creates streams.
-func (m *Manager) streamsOfUser(ctx context.Context, t meshtype.Topology) []jetstream.StreamConfig {
+func (m *Manager) streamsOfUser(ctx context.Context, t mesh.Topology) []jetstream.StreamConfig {
 	const api = jetstream.DefaultAPIPrefix
 	if m.bus.JS.MayPublish(ctx, api+"STREAM.INFO."+hookstream.Of(m.bus.Names).Queues()) || m.bus.JS.MayPublish(ctx, api+"STREAM.CREATE."+m.bus.Names.EventsStream()) {
 		return requiredStreams(t, m.bus.Names)
@@ -171,9 +171,9 @@ func (m *Manager) streamsOfUser(ctx context.Context, t meshtype.Topology) []jets
 func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	streams := m.streamsOfRole(meshtype.Topology{})
+	streams := m.streamsOfRole(mesh.Topology{})
 	if m.bus.Role == "" {
-		streams = m.streamsOfUser(ctx, meshtype.Topology{})
+		streams = m.streamsOfUser(ctx, mesh.Topology{})
 	}
 	for _, cfg := range streams {
 		info, err := m.bus.JS.ReplicaState(ctx, cfg.Name)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // Existing meshes have these streams, and a process refuses one that is missing or differs.
@@ -27,8 +27,8 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		}
 		want = append(want, cfg)
 	}
-	names, _ := meshtype.NewNames("")
-	got := requiredStreams(meshtype.Topology{}, names)[:len(want)]
+	names, _ := mesh.NewNames("")
+	got := requiredStreams(mesh.Topology{}, names)[:len(want)]
 	for i := range got {
 		got[i].Description = "" // for people
 	}

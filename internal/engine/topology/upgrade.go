@@ -12,12 +12,13 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // versionKey is the entry of a stream's metadata that has the version of what the mesh stores in NATS. Without the
@@ -68,7 +69,7 @@ func (u Upgrade) ListRunning() string {
 }
 
 // PlanStreams returns the streams that applying t would create, and those that it would report as differing.
-func (m *Manager) PlanStreams(ctx context.Context, t meshtype.Topology) (missing []string, differing []*meshtype.TopologyError, err error) {
+func (m *Manager) PlanStreams(ctx context.Context, t mesh.Topology) (missing []string, differing []*meshtype.TopologyError, err error) {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, nil, err
 	}

@@ -5,8 +5,8 @@ import (
 	"maps"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/lineage"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/message/lineage"
+	"jetmesh/mesh"
 )
 
 // Suffix returns the suffix of the replayed clash that ctx follows from, or "".
@@ -16,7 +16,7 @@ func Suffix(ctx context.Context) action.Suffix {
 
 // SetApart gives e the context's [Suffix], if any: in its key, in an id that is made from a name, and as a header for its
 // handlers. A second call changes nothing. It does not change the caller's map.
-func SetApart(ctx context.Context, e *event.Event) {
+func SetApart(ctx context.Context, e *mesh.Event) {
 	suffix := Suffix(ctx)
 	if suffix == "" {
 		return

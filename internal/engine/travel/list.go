@@ -8,10 +8,11 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/tenant"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 const (
@@ -19,9 +20,6 @@ const (
 	// maxBaggage is below the W3C's 8 KiB, because baggage comes from outside, and is stored with every event.
 	maxBaggage = 2 << 10
 )
-
-// ownPrefixes begin the headers that steer the mesh, flows and webhooks. On another event they would do harm.
-var ownPrefixes = []string{"jetmesh-", "flow-", "webhook.", "webhook-"}
 
 // A List names the headers that travel besides the tenant, which always does.
 type List []string
@@ -40,27 +38,11 @@ func (l List) Check() error {
 	return errors.Join(errs...)
 }
 
-func whyNot(name string, earlier List) string {
-	lower := strings.ToLower(name)
-	probe := event.Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("1"), Headers: map[string]string{name: "v"}}
-	switch {
-	case slices.ContainsFunc(ownPrefixes, func(prefix string) bool { return strings.HasPrefix(lower, prefix) }):
-		return "which belongs to the mesh, to flows or to webhooks: remove it"
-	case probe.Validate() != nil:
-		return "which is a header of the mesh, or not 1 to 128 letters, digits, '-', '_' and '.': remove it"
-	case name != lower && (lower == Baggage || lower == tenant.Header):
-		return "which has its meaning only in lower case: write " + lower
-	case slices.ContainsFunc(earlier, func(other string) bool { return strings.EqualFold(other, name) }):
-		return "which is listed twice: remove one"
-	}
-	return ""
-}
-
 // Fill gives e the tenant and the listed headers of ctx, unless it has its own. It does not change the caller's map.
 // It also calls [SetApart].
 //
 // In a batch, an event that names its cause gets that event's headers, and never another's. The batch's own context has none.
-func (l List) Fill(ctx context.Context, e *event.Event) {
+func (l List) Fill(ctx context.Context, e *mesh.Event) {
 	if ctx.Value(stopKey{}) != nil {
 		return
 	}
@@ -79,12 +61,12 @@ func (l List) Fill(ctx context.Context, e *event.Event) {
 		if hasOwn(e, name) {
 			return
 		}
-		value := Header(ctx, name)
+		value := mesh.Header(ctx, name)
 		if value == "" && ofCause != nil {
-			value = Header(ofCause, name)
+			value = mesh.Header(ofCause, name)
 		}
 		switch {
-		case name == Baggage && len(value) > maxBaggage:
+		case name == lineage.Baggage && len(value) > maxBaggage:
 			advice.LargeBaggage.WarnOnce(ctx, e.Type).Str("type", e.Type).Int("bytes", len(value)).
 				Msg("baggage of more than 2 KiB does not travel: remove members before you write")
 		case value != "":
@@ -106,11 +88,19 @@ func (l List) Fill(ctx context.Context, e *event.Event) {
 }
 
 // hasOwn ignores case, since an event cannot have one header in two spellings.
-func hasOwn(e *event.Event, name string) bool {
+func hasOwn(e *mesh.Event, name string) bool {
 	for own := range e.Headers {
 		if strings.EqualFold(own, name) {
 			return true
 		}
 	}
 	return false
+}
+
+func whyNot(name string, earlier List) string {
+	reason := bounds.BadContextHeader(name)
+	if reason == "" && slices.ContainsFunc(earlier, func(other string) bool { return strings.EqualFold(other, name) }) {
+		return "which is listed twice: remove one"
+	}
+	return reason
 }

@@ -2,7 +2,7 @@ package view
 
 import (
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // Blocked is mesh.Mesh.Blocked for many ordered subscriptions, from the records of a view.

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
 )
 
 // followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted

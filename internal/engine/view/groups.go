@@ -6,9 +6,9 @@ import (
 
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/errorgroup"
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // A FailureGroup counts a subscription's records that failed for the same reason, or were skipped after such a failure.
@@ -97,7 +97,7 @@ func (r *cachedRecord) text() string {
 
 func (r *cachedRecord) code() string {
 	if ledger.IsPostponed(&r.Record) {
-		return event.CodeError
+		return mesh.CodeError
 	}
 	return r.ErrorCode
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // Overtime describes a subscription's events that only its RetryFor or a failing OnExhausted keeps from being exhausted.

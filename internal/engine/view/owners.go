@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // relistAfter bounds how long the view misses a change of durables that leaves their number the same.

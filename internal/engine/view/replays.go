@@ -3,7 +3,8 @@ package view
 import (
 	"slices"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/mesh"
 )
 
 // Replays tallies the records by their [meshtype.Record].DecisionID.
@@ -34,7 +35,7 @@ func (v *View) Replays() (map[string]*meshtype.Replays, meshtype.Freshness) {
 // failedSinceDecision is failedAgain, but stays true when a later retry succeeds.
 func failedSinceDecision(r *meshtype.Record) bool {
 	return failedAgain(r) || r.DecisionID != "" &&
-		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Generation == r.Generation && a.ErrorCode != "" })
+		slices.ContainsFunc(r.Attempts, func(a mesh.Attempt) bool { return a.Generation == r.Generation && a.ErrorCode != "" })
 }
 
 // failedAgain reports whether the event has failed since a job replayed it, and has had no operator decision since.

@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/event"
+	"jetmesh/mesh"
 )
 
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
@@ -38,5 +38,5 @@ func (v *View) Retries(consumer string, maxRetries int) int {
 	if n, known := v.retries[floors.Retries.Key(v.owners[consumer])]; known && maxRetries == 0 {
 		return n
 	}
-	return event.MaxRetries(maxRetries)
+	return mesh.MaxRetries(maxRetries)
 }

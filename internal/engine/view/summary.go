@@ -3,7 +3,7 @@ package view
 import (
 	"iter"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // Summarize counts the failed and skipped records that match, by consumer, event type, aggregate

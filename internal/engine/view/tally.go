@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // A Tally keeps running counts of failed and skipped events or commands by group, so that a summary needs no scan. It

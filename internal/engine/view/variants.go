@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/obs/errorgroup"
-	"jetmesh/mesh/meshtype"
 )
 
 // An ErrorFilter selects failures by their last error and their outbox. Fields that are set must all match; of a list, one value must.

@@ -14,12 +14,12 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/mesh/meshtype"
 )
 
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the

@@ -3,21 +3,20 @@ package wire
 import (
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/cloudevent"
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/message/cloudevent"
+	"jetmesh/mesh"
 )
 
 // SetHeaders sets the headers that [event.Event.Message] would make.
-func SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {
+func SetHeaders(b *HeaderBuffer, e *mesh.Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
-	(*cloudevent.Event)(e).Each(b.Set)
+	e.EachHeader(b.Set)
 }
 
 // SetRunHeaders is SetHeaders for a run whose first event is head.
-func SetRunHeaders(b *sibling.HeaderBuffer, head *event.Event, msgID string) {
+func SetRunHeaders(b *HeaderBuffer, head *mesh.Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
-	(*cloudevent.Event)(head).Each(func(key, value string) {
+	head.EachHeader(func(key, value string) {
 		if key == cloudevent.HdrSpecVersion {
 			value = cloudevent.RunVersion
 		}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/cloudevent"
-	"jetmesh/mesh/event"
+	"jetmesh/internal/message/cloudevent"
+	"jetmesh/mesh"
 )
 
 // With these headers the relay tells an ordered subscriber where a message stands in its line; see package
@@ -32,13 +32,13 @@ func ServerRun(nc *nats.Conn) string {
 const MaxRunTime = 200 * time.Millisecond
 
 // EventsOf returns the valid events of a message: one, or those of a run.
-func EventsOf(header nats.Header, data []byte) (events []event.Event) {
+func EventsOf(header nats.Header, data []byte) (events []mesh.Event) {
 	parts, _ := cloudevent.ParseRun(header, data) // ParseMessage refuses a malformed run too
 	if parts == nil {
 		parts = []cloudevent.Part{{Header: header, Data: data}}
 	}
 	for _, part := range parts {
-		if e, err := event.ParseMessage(part.Header, part.Data); err == nil {
+		if e, err := mesh.ParseMessage(part.Header, part.Data); err == nil {
 			events = append(events, e)
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/mesh"
 )
 
 // A stream drops a message whose id it has seen within the dedupe window. So a repeat after a crash must get the same id,
@@ -72,7 +72,7 @@ func ResentAfterAttemptID(eventID string, streamSeq uint64, lastAttempt int) str
 }
 
 // SharedKeyID is the id of an event whose idempotency key a different action has used.
-func SharedKeyID(e *event.Event) string {
+func SharedKeyID(e *mesh.Event) string {
 	return e.MsgID() + "|" + e.Consumer + "|" + e.Type
 }
 
@@ -81,13 +81,13 @@ func SharedKeyID(e *event.Event) string {
 
 // IsRefillByID recognises a refill without the failure record. It refuses a row that was handed over or reopened, as a
 // repair needs: the row will send the event again. It also accepts a [CopiedReplayID] and a [ReplayWithoutRowID].
-func IsRefillByID(e *event.Event, msgID, subscription string) bool {
+func IsRefillByID(e *mesh.Event, msgID, subscription string) bool {
 	return strings.HasPrefix(msgID, e.ID+"#") && !e.Republished && msgID != ReplayID(e.ID, subscription, e.Generation)
 }
 
 // IsRefillByRecord recognises a refill without the message id, which a rename replaces. It refuses an operator's replay
 // under any id, as order needs: the replay must wait for its turn. It also accepts a row that was handed over or
 // reopened. recordStatus is empty unless the event has a failure record in the message's generation.
-func IsRefillByRecord(e *event.Event, onReplaySubject bool, recordStatus string) bool {
+func IsRefillByRecord(e *mesh.Event, onReplaySubject bool, recordStatus string) bool {
 	return onReplaySubject && !e.Republished && recordStatus != meshtype.RecordReplaying
 }

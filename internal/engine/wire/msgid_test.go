@@ -3,14 +3,14 @@ package wire
 import (
 	"testing"
 
-	"jetmesh/mesh/event"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/mesh"
 )
 
 // If an id changes, a stream no longer drops the repeat of a message that it has stored.
 func TestMessageIDsStayAsReleased(t *testing.T) {
-	plain := &event.Event{ID: "e1", Consumer: "shop", Type: "order.placed"}
-	keyed := &event.Event{ID: "e1", Consumer: "shop", Type: "order.placed", IdempotencyKey: "order-7"}
+	plain := &mesh.Event{ID: "e1", Consumer: "shop", Type: "order.placed"}
+	keyed := &mesh.Event{ID: "e1", Consumer: "shop", Type: "order.placed", IdempotencyKey: "order-7"}
 	for _, id := range []struct{ got, want string }{
 		{plain.MsgID(), "e1"},
 		{keyed.MsgID(), "order-7"},
@@ -49,7 +49,7 @@ func TestRefillsAreRecognisedInTwoWays(t *testing.T) {
 		{name: "replay without a row", id: "e1#mail#2#lost", record: meshtype.RecordReplaying, byID: true},
 		{name: "handover, reopened row, or refill after a rename", id: "e1#mail#2", byRecord: true},
 	} {
-		e := &event.Event{ID: "e1", Generation: 2, Republished: test.resent}
+		e := &mesh.Event{ID: "e1", Generation: 2, Republished: test.resent}
 		if got := IsRefillByID(e, test.id, "mail"); got != test.byID {
 			t.Errorf("%s: IsRefillByID = %t", test.name, got)
 		}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/eventstate"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // An Outcome is the result of one attempt. The handler's process sends it to the event's outbox, where it settles the
@@ -32,7 +32,7 @@ type Outcome struct {
 	Wait eventstate.Wait `json:"wait,omitempty"`
 
 	// Working marks a progress report from a handler that is still running.
-	Working *sibling.WorkingOn `json:"working,omitempty"`
+	Working *WorkingOn `json:"working,omitempty"`
 	// Command reports the state of the compensation command created from the event: "made", "open" or "ended".
 	Command string `json:"command,omitempty"`
 	// CommandExpires is set if the command was skipped. It can be replayed until then.
@@ -46,7 +46,7 @@ type Outcome struct {
 
 	// Earlier holds as many of the record's previous failed attempts as fit. Their own outcomes may arrive after this
 	// one, or be lost.
-	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
+	Earlier []mesh.Attempt `json:"earlier,omitempty"`
 }
 
 // CodeReturned is the Code of a postponed outcome whose message was acked without a run. The relay sends the event again
@@ -72,8 +72,8 @@ func (o *Outcome) MaxSize() int {
 const maxEarlierBytes = 16 << 10
 
 // EarlierFailures returns the latest failed attempts that fit into an outcome.
-func EarlierFailures(attempts []meshtype.Attempt) []meshtype.Attempt {
-	var failed []meshtype.Attempt
+func EarlierFailures(attempts []mesh.Attempt) []mesh.Attempt {
+	var failed []mesh.Attempt
 	size := len(`,"earlier":[]`)
 	for _, a := range slices.Backward(attempts) {
 		if a.ErrorCode == "" {
@@ -115,8 +115,8 @@ type successColumns struct {
 	StreamSeq   []uint64 `json:"seq"`
 	PublishedAt []int64  `json:"pub"`
 
-	Message []string             `json:"msg,omitempty"`     // omitted if no handler left a note
-	Earlier [][]meshtype.Attempt `json:"earlier,omitempty"` // omitted if no event had failed before
+	Message []string         `json:"msg,omitempty"`     // omitted if no handler left a note
+	Earlier [][]mesh.Attempt `json:"earlier,omitempty"` // omitted if no event had failed before
 }
 
 // Encode returns the batch in the format that [ParseOutcomes] reads.
@@ -151,7 +151,7 @@ func (b OutcomeBatch) Encode() ([]byte, error) {
 			s.Message = append(s.Message, o.Message)
 		}
 		if len(o.Earlier) > 0 && s.Earlier == nil {
-			s.Earlier = make([][]meshtype.Attempt, len(s.EventID)-1, n)
+			s.Earlier = make([][]mesh.Attempt, len(s.EventID)-1, n)
 		}
 		if s.Earlier != nil {
 			s.Earlier = append(s.Earlier, o.Earlier)
@@ -275,5 +275,18 @@ func (o *Outcome) InEarlier() bool {
 
 // FunctionRan reports whether the attempt was a successful run of OnExhausted, which leaves its event exhausted.
 func (o *Outcome) FunctionRan() bool {
-	return o.InEarlier() && o.Earlier[len(o.Earlier)-1].ErrorCode == sibling.CodeOnExhaustedRan
+	return o.InEarlier() && o.Earlier[len(o.Earlier)-1].ErrorCode == invoke.CodeOnExhaustedRan
 }
+
+// WorkingOn identifies the attempt whose handler is running. It is stored in outcomes.
+type WorkingOn struct {
+	Generation int `json:"gen,omitempty"`
+	Attempt    int `json:"att"`
+}
+
+// The states of a compensation command, as stored in outcomes. If two outcomes differ, the later one wins.
+const (
+	CommandMade  = "made"  // the command was created; never overrides a reported state
+	CommandOpen  = "open"  // the command is pending, or pending again
+	CommandEnded = "ended" // the command succeeded or was skipped
+)

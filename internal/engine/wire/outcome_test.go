@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/mesh"
 )
 
 // The scan takes the usual batch. Of every damaged copy it reads the same as package json, or nothing.
@@ -62,11 +62,11 @@ func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 			Message: bounds.Clip(strings.Repeat(text, bounds.MaxErrorText), bounds.MaxErrorText), RetryCount: math.MaxInt, Exhausted: true, RetryIn: math.MaxInt64,
 			StartedAt: year9999, Duration: math.MaxInt64, StreamSeq: math.MaxUint64, PublishedAt: year9999,
 		}
-		failed := meshtype.Attempt{
+		failed := mesh.Attempt{
 			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", bounds.MaxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
 			ErrorCode: strings.Repeat("c", bounds.MaxConsumer), ErrorMessage: o.Message,
 		}
-		o.Earlier = EarlierFailures(slices.Repeat([]meshtype.Attempt{failed}, KeptAttempts))
+		o.Earlier = EarlierFailures(slices.Repeat([]mesh.Attempt{failed}, KeptAttempts))
 		if len(o.Earlier) == 0 {
 			t.Errorf("no room for an earlier attempt with a text of %.5q", text)
 		}
@@ -90,7 +90,7 @@ func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 	failed := Outcome{EventID: "d", Attempt: 1, Code: "error", Message: "no", RetryCount: 1, RetryIn: time.Second, StartedAt: at, PublishedAt: at}
 	retold := retried
 	retold.EventID = "e"
-	retold.Earlier = []meshtype.Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
+	retold.Earlier = []mesh.Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
 	again := failed
 	again.EventID = "f"
 	again.Earlier = retold.Earlier

@@ -4,12 +4,12 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/mesh/meshtype"
+	"jetmesh/mesh"
 )
 
 // MentionsMesh reports whether subject belongs to the mesh or names one of its streams or buckets, as API requests and
 // acks do.
-func MentionsMesh(n meshtype.Names, subject string) bool {
+func MentionsMesh(n mesh.Names, subject string) bool {
 	if strings.HasPrefix(subject, n.Prefix()+".") {
 		return true
 	}
@@ -25,7 +25,7 @@ func MentionsMesh(n meshtype.Names, subject string) bool {
 
 // ParseEventSubject extracts the consumer and type from an event or replay subject. For any other subject it returns
 // "unknown" for both.
-func ParseEventSubject(n meshtype.Names, subject string) (consumer, eventType string) {
+func ParseEventSubject(n mesh.Names, subject string) (consumer, eventType string) {
 	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
 	if !ok {
 		rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay.")
@@ -41,7 +41,7 @@ func ParseEventSubject(n meshtype.Names, subject string) (consumer, eventType st
 }
 
 // SubscriptionOf extracts the subscription from a dead letter's subject.
-func SubscriptionOf(n meshtype.Names, subject string) string {
+func SubscriptionOf(n mesh.Names, subject string) string {
 	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
 	return subscription
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 )
 
 // The types of the events for a flow's consumer, and the headers of requests. Participants in other languages depend on
@@ -17,13 +17,13 @@ const (
 	TypeUndone  = "flow.undone"
 	// TypeUndoRefused differs from TypeRefused, because a late refusal of the request has the same key.
 	TypeUndoRefused = "flow.undo-refused"
-	TypeTimer       = sibling.FlowTimerType
+	TypeTimer       = wire.FlowTimerType
 	TypeKept        = "flow.kept"     // an awaited event that came before its flow; without headers, a request to look for some
 	TypeSkipped     = "flow.skipped"  // an operator has skipped a reply or an awaited event
 	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
 
-	HeaderKey     = sibling.FlowKeyHeader // also in replies
-	HeaderOp      = sibling.FlowOpHeader
+	HeaderKey     = wire.FlowKeyHeader // also in replies
+	HeaderOp      = wire.FlowOpHeader
 	HeaderReplyTo = "flow-reply-to"
 	HeaderExpires = "flow-expires"
 	HeaderRepeat  = "flow-repeat" // marks a repeated answer, which reports no new effect
@@ -51,7 +51,7 @@ func IncludesOwnTypes(types []string) bool {
 }
 
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
-func Consumer(definition string) string { return sibling.FlowConsumerPrefix + definition }
+func Consumer(definition string) string { return wire.FlowConsumerPrefix + definition }
 
 // FirstDroppedSlot is the lowest slot of table flow_dropped that counts events without a flow. A stored count in a lower
 // slot stands for events that were dropped without being kept for [KeepEvents].

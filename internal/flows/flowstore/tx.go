@@ -14,7 +14,6 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -33,7 +32,7 @@ type Tx struct {
 
 // Open returns the Tx for a transaction of a client.
 func Open[T any](box outbox.Client[T], tx T) (Tx, error) {
-	conn, traced, err := outboxaccess.Private.Open(box, tx)
+	conn, traced, err := box.Core().Open(tx)
 	write := func(ctx context.Context, events ...mesh.Event) error {
 		_, err := box.Write(ctx, tx, events...)
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -114,9 +115,9 @@ func failedAttempts(at time.Time) []mesh.Attempt {
 }
 
 func (b *bench) failureRecord(e *failedEvent) (*nats.Msg, error) {
-	data, err := json.Marshal(mesh.Record{
+	data, err := json.Marshal(meshtype.Record{
 		EventID: e.ID, Subscription: consumer, Source: e.Source, Consumer: e.Consumer, EventType: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID,
-		IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, Status: mesh.RecordFailed, RetryCount: failedAttemptCount, MaxRetries: failedAttemptCount, Exhausted: true,
+		IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, Status: meshtype.RecordFailed, RetryCount: failedAttemptCount, MaxRetries: failedAttemptCount, Exhausted: true,
 		ErrorCode: mesh.CodeError, ErrorMessage: "the ledger is down", Attempts: failedAttempts(e.At), CreatedAt: e.At, UpdatedAt: e.At,
 	})
 	if err != nil {

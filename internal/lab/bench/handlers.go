@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -66,7 +67,7 @@ func (p *phase) runMesh(ctx context.Context, register func(*mesh.Mesh)) (stop fu
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan error, 1)
 	go func() {
-		err := m.Run(running)
+		err := engine.Of(m).Run(running)
 		if err != nil {
 			p.fail(fmt.Errorf("the handlers ended: %w", err))
 		}

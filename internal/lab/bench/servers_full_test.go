@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -202,7 +203,7 @@ func TestRawBatchesAreStoredWhole(t *testing.T) {
 	}
 	b.nc = nc
 	b.js = b.mesh.JetStream()
-	if err := b.mesh.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 1 << 20}); err != nil {
+	if err := engine.Of(b.mesh).Topology.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	events, err := b.events(t.Context())

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -71,7 +72,7 @@ func (h *SizeHost) Run(ctx context.Context) error {
 }
 
 func (h *SizeHost) connected(ctx context.Context, role mesh.Role, run func(*mesh.Mesh) error) error {
-	return mesh.KeepConnected(ctx, func() (*nats.Conn, error) { return mesh.Connect(h.NATSURL) }, func(_ context.Context, nc *nats.Conn) error {
+	return engine.KeepConnected(ctx, func() (*nats.Conn, error) { return mesh.Connect(h.NATSURL) }, func(_ context.Context, nc *nats.Conn) error {
 		m, err := mesh.New(nc, mesh.Config{Prefix: h.prefix, Role: role, Logger: h.Logger})
 		if err != nil {
 			return err
@@ -89,7 +90,7 @@ func (h *SizeHost) handle(ctx context.Context, m *mesh.Mesh, process int) error 
 		s.Unordered = i >= h.ordered
 		m.Handle(s)
 	}
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }
 
 func (h *SizeHost) relay(ctx context.Context, m *mesh.Mesh, database string) error {

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -94,7 +95,7 @@ func (b *bench) resetStreams(ctx context.Context) error {
 			return fmt.Errorf("delete stream %s: %w", name, err)
 		}
 	}
-	if err := b.mesh.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+	if err := engine.Of(b.mesh).Topology.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return err
 	}
 	events, err := b.events(ctx)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/retry"
 )
@@ -29,7 +30,7 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 	m := d.servers.mesh
 	request, cancel := context.WithTimeout(ctx, 5*time.Second)
 	// The pause also ends by itself, in case a request that timed out arrives after the resume.
-	_, err := m.PauseSubscription(request, f.Target, time.Now().Add(f.For+20*time.Second))
+	_, err := engine.Of(m).Registry.PauseSubscription(request, f.Target, time.Now().Add(f.For+20*time.Second), "")
 	cancel()
 	if err == nil {
 		from := workload.Monotonic()
@@ -42,7 +43,7 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 	defer cancel()
 	for ; ctx.Err() == nil; retry.Sleep(ctx, 250*time.Millisecond) {
 		request, cancel := context.WithTimeout(ctx, 30*time.Second)
-		_, err = m.ResumeSubscription(request, f.Target)
+		_, err = engine.Of(m).Registry.ResumeSubscription(request, f.Target)
 		cancel()
 		if err == nil {
 			return nil

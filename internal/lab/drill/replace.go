@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/natscluster"
-	"jetmesh/mesh"
 )
 
 const (
@@ -23,8 +23,8 @@ const (
 	listedKeys      = "drill.*"
 )
 
-func (s *servers) documents() mesh.Documents {
-	return mesh.Documents{Mesh: s.mesh, Bucket: s.mesh.Names.AdminBucket()}
+func (s *servers) documents() engine.Documents {
+	return engine.Documents{Mesh: s.mesh, Bucket: s.mesh.Names.AdminBucket()}
 }
 
 // storeListedDocuments stores the fixed set of documents that listings are checked against.
@@ -55,7 +55,7 @@ func (s *servers) listings() []listing {
 		}},
 		{"subscriptions", func(ctx context.Context) (map[string]bool, error) {
 			found := map[string]bool{}
-			list, err := s.mesh.Subscriptions(ctx)
+			list, err := engine.Of(s.mesh).Registry.Subscriptions(ctx)
 			for _, sub := range list {
 				if sub.Floor != nil { // the subscription's checkpoint was listed too
 					found[sub.Name] = true

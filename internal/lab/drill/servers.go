@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -79,7 +80,7 @@ func startServers(ctx context.Context, dir string, cluster int) (s *servers, err
 	if s.mesh, err = mesh.New(s.nc, mesh.Config{Logger: zerolog.Nop()}); err != nil {
 		return s, err
 	}
-	if err = s.mesh.ApplyTopology(ctx, s.topology); err != nil || s.cluster == nil {
+	if err = engine.Of(s.mesh).Topology.ApplyTopology(ctx, s.topology); err != nil || s.cluster == nil {
 		return s, err
 	}
 	return s, s.storeListedDocuments(ctx)
@@ -248,7 +249,7 @@ func (s *servers) wipe(ctx context.Context, f Fault) error {
 		}
 		retry.Sleep(apply, 20*time.Millisecond)
 	}
-	_ = s.mesh.ApplyTopology(apply, s.topology)
+	_ = engine.Of(s.mesh).Topology.ApplyTopology(apply, s.topology)
 	return nil
 }
 

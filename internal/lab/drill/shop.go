@@ -22,6 +22,7 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -117,7 +118,7 @@ func (s *shop) open(ctx context.Context) (err error) {
 	s.onClose(func() { s.removeStreams(context.WithoutCancel(ctx)) })
 	topology := shopTopology
 	topology.Replicas = s.replicas
-	if err := s.mesh.ApplyTopology(ctx, topology); err != nil {
+	if err := engine.Of(s.mesh).Topology.ApplyTopology(ctx, topology); err != nil {
 		return err
 	}
 	s.adminAddress = fmt.Sprintf("127.0.0.1:%d", freeport.Take())
@@ -230,7 +231,7 @@ func (s *shop) startService(ctx context.Context) error {
 		m.Handle(sub)
 	}
 	s.background(ctx, func(ctx context.Context) {
-		if err := m.Run(ctx); ctx.Err() == nil {
+		if err := engine.Of(m).Run(ctx); ctx.Err() == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.failure = errors.Join(s.failure, errors.New("the shop's service ended by itself"), err)

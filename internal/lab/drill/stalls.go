@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -152,7 +153,7 @@ func (d *drill) causeStalls(ctx context.Context) error {
 	defer cancel()
 	for {
 		// Retry, because NATS may still be recovering from a wipe or electing a leader.
-		_, err := d.servers.mesh.PauseSubscription(ctx, workload.StallPaused, time.Now().Add(time.Hour))
+		_, err := engine.Of(d.servers.mesh).Registry.PauseSubscription(ctx, workload.StallPaused, time.Now().Add(time.Hour), "")
 		if err == nil {
 			break
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -59,7 +60,7 @@ func (db *database) runStock(ctx context.Context, i *instance) error {
 		s.Unordered = i.settings["counts"] != "ordered"
 		s.Backoff = mesh.Backoff{Cap: maxBackoff}
 		m.Handle(s)
-		return m.Run(ctx)
+		return engine.Of(m).Run(ctx)
 	})
 }
 

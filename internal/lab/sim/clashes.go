@@ -13,7 +13,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/recovery"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -248,7 +250,7 @@ func (w *world) openClashes() (open []openClash, err error) {
 	for _, c := range listed {
 		open = append(open, openClash{Clash: c})
 	}
-	return open, op.Mesh.EachDeadLetter(call(), mesh.DeadFilter{}, func(d mesh.DeadLetter) error {
+	return open, engine.Of(op.Mesh).DeadLetters.EachDeadLetter(call(), meshtype.DeadFilter{}, func(d meshtype.DeadLetter) error {
 		for i, c := range open {
 			if d.Seq == c.DeadLetter || c.DeadLetter == 0 && d.ID == c.EventID {
 				open[i].mark = d.TraceID

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -193,7 +193,7 @@ func checkExhaustedCrates(w *world, f *facts) {
 	for _, rows := range f.rows {
 		for _, row := range filter(rows, func(row client.Event) bool { return row.Consumer == crates.Consumer && exhausted(row) }) {
 			told := slices.ContainsFunc(crateEffects, func(f crateEffect) bool { return f.Event == row.Id && f.What == "failed" })
-			byHandler := slices.Contains([]string{mesh.CodeError, mesh.CodeTimeout, mesh.CodeCrashLoop, sibling.CodeExhaustedBefore}, row.ErrorCode)
+			byHandler := slices.Contains([]string{mesh.CodeError, mesh.CodeTimeout, mesh.CodeCrashLoop, invoke.CodeExhaustedBefore}, row.ErrorCode)
 			if w.checks("untold", !byHandler, row.Id) && !told {
 				w.fail("untold", crates.Consumer, "%s is exhausted by %s, but its function has had no effect", row.TraceId, row.ErrorCode)
 			}

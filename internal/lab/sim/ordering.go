@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -45,7 +46,7 @@ func reorder(w *world, l line) bool {
 	for _, r := range handlers {
 		ordered := to == "yes"
 		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
-			return op.Mesh.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered}, 30*time.Second)
+			return engine.Of(op.Mesh).Registry.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered}, 30*time.Second)
 		})
 		if err != nil {
 			return false

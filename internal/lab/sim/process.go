@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 )
 
@@ -198,9 +198,9 @@ func (i *instance) meshConfig(role mesh.Role) mesh.Config {
 
 // withMesh runs a role as `jetmesh serve` does.
 func (i *instance) withMesh(ctx context.Context, role mesh.Role, run func(context.Context, *mesh.Mesh) error) error {
-	return mesh.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
+	return engine.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
 		m := must(mesh.New(nc, i.meshConfig(role)))
-		t := &meshaccess.Engine(m).Bus.Tuning
+		t := &engine.Of(m).Bus.Tuning
 		t.MaxConns = 3
 		t.NewBucketGrace = 20 * time.Second
 		if h := i.world.history; h.has("wipe") || h.has("absent") { // subscribers may need long to register

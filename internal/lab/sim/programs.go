@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -66,10 +67,10 @@ func runService(ctx context.Context, i *instance) error {
 			}
 		}
 		parts, ctx := errgroup.WithContext(ctx)
-		for _, work := range append(workers, m.Run) {
+		for _, work := range append(workers, engine.Of(m).Run) {
 			parts.Go(func() error { return work(ctx) })
 		}
-		if m.WaitStarted(ctx) == nil {
+		if engine.Of(m).WaitStarted(ctx) == nil {
 			w.journal.add(func(j *journal) { j.starts = append(j.starts, serviceStart{i.settings, began, time.Now(), i}) })
 		}
 		return parts.Wait()

@@ -16,7 +16,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -98,7 +99,7 @@ func startWebhooks(w *world) {
 		return
 	}
 	w.addProcess("sender1", func(ctx context.Context, i *instance) error {
-		return mesh.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
+		return engine.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
 			return must(endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: i.meshConfig(mesh.RoleWebhook), Client: i.webhookClient()})).Run(ctx)
 		})
 	})
@@ -142,7 +143,7 @@ const partnerHost = "partner.test"
 
 // webhookClient reaches the receiver through memory, whatever the address.
 func (i *instance) webhookClient() webhook.ClientConfig {
-	return webhook.ClientConfig{AllowedHosts: []string{partnerHost}, Resolver: &sibling.Network{
+	return webhook.ClientConfig{AllowedHosts: []string{partnerHost}, Resolver: &tuning.Network{
 		Address: netip.MustParseAddr("192.0.2.1"),
 		Dial: func() (net.Conn, error) {
 			return i.wire.dial(httpProtocol, func() (net.Conn, error) {

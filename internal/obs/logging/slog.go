@@ -120,3 +120,14 @@ func slogLevel(level zerolog.Level) slog.Level {
 	}
 	return slog.LevelInfo
 }
+
+// Either returns the logger of a config with the fields Logger and Slog, or why Slog is refused. It is unset if both are.
+func Either(log zerolog.Logger, to *slog.Logger) (_ zerolog.Logger, refusal string) {
+	switch {
+	case to == nil:
+		return log, ""
+	case !IsZero(log):
+		return log, "and Logger are both set: set only one"
+	}
+	return FromSlog(to), ""
+}

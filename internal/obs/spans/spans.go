@@ -6,11 +6,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"reflect"
-	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
-	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/text/errortext"
@@ -51,19 +50,10 @@ func ErrorType(err error, wrappers ...error) string {
 			plain = plain || t == reflect.TypeOf(wrapper)
 		}
 		if !plain {
-			return typeName(t)
+			return t.String()
 		}
 	}
 	return ""
-}
-
-// typeName returns a type's name. An error type that package mesh aliases gets its name there, such as
-// *mesh.FieldError, because programs and dashboards use that name.
-func typeName(t reflect.Type) string {
-	if t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), "jetmesh/mesh/") {
-		return "*mesh." + t.Elem().Name()
-	}
-	return t.String()
 }
 
 // An Exception describes the error that failed a span. Type and Stack may be empty.

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/upkeep"
@@ -252,7 +253,7 @@ func (c *ChangingMesh) Failing(consumer string) string {
 func (c *ChangingMesh) Drained() {
 	c.T.Helper()
 	meshtest.Await(c.T, "all durables to be empty", func() bool {
-		list, err := c.Admin.Durables(c.T.Context())
+		list, err := engine.Of(c.Admin).Registry.Durables(c.T.Context())
 		for _, d := range list {
 			if d.Lag() > 0 {
 				return false

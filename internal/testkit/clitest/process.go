@@ -14,10 +14,10 @@ import (
 	"sync"
 	"testing"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/tooltest"
-	"jetmesh/mesh"
 )
 
 // Program builds jetmesh, and returns its path.
@@ -116,7 +116,7 @@ func (o Operator) Expect(wantCode int, wantOut, wantErr string, args ...string) 
 	return out
 }
 
-func (o Operator) State(name string) (s mesh.SubscriptionState) {
+func (o Operator) State(name string) (s meshtype.SubscriptionState) {
 	o.T.Helper()
 	if err := json.Unmarshal([]byte(o.Expect(0, "{", "", "subs", "show", name, "-o", "json")), &s); err != nil {
 		o.T.Fatal(err)

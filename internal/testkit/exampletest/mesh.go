@@ -4,6 +4,7 @@ import (
 	"context"
 	"log"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
@@ -16,7 +17,7 @@ func Mesh() (m *mesh.Mesh, stop func()) {
 		m, err = mesh.New(nc, mesh.Config{CreateStreams: true})
 	}
 	if err == nil {
-		err = m.EnsureTopology(context.Background())
+		err = engine.Of(m).Topology.EnsureTopology(context.Background())
 	}
 	if err != nil {
 		log.Fatal(err)

@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/tuning"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/logtest"
@@ -81,7 +81,7 @@ func onReplicas(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn, replicas int) 
 	topology.Replicas = replicas
 	ctx, cancel := context.WithTimeout(e.Context(), Patience)
 	defer cancel()
-	if err := e.NewMesh().ApplyTopology(ctx, topology); err != nil {
+	if err := engine.Of(e.NewMesh()).Topology.ApplyTopology(ctx, topology); err != nil {
 		tb.Fatal(err)
 	}
 	return e
@@ -123,7 +123,7 @@ func (e *Env) NewMesh() *mesh.Mesh {
 	if err != nil {
 		e.tb.Fatal(err)
 	}
-	meshaccess.Engine(m).Bus.Tuning = e.Tuning
+	engine.Of(m).Bus.Tuning = e.Tuning
 	return m
 }
 
@@ -146,7 +146,7 @@ func (e *Env) Handle(subs ...mesh.Subscription) (m *mesh.Mesh, stop func()) {
 		s.Unordered = s.Unordered || hasJobs(e.tb)
 		m.Handle(s)
 	}
-	return m, e.Run("mesh", m.Run)
+	return m, e.Run("mesh", engine.Of(m).Run)
 }
 
 // Run calls run in a goroutine, and cancels it when the test ends or stop is called. An error from run fails the test.

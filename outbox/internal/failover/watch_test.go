@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -150,7 +150,7 @@ func TestSessionOnACluster(t *testing.T) {
 		return err == nil && durable.CachedInfo().Cluster != nil && len(durable.CachedInfo().Cluster.Replicas) > 0
 	})
 	pullFailed := make(chan struct{}, 1)
-	running.Go(func() { failover.RecallOutcomes(ctx, meshaccess.Engine(m).Bus, durable.CachedInfo(), pullFailed) })
+	running.Go(func() { failover.RecallOutcomes(ctx, engine.Of(m).Bus, durable.CachedInfo(), pullFailed) })
 	meshtest.Await(t, "an unacked outcome to be redelivered", func() bool {
 		select {
 		case pullFailed <- struct{}{}:

@@ -2,20 +2,20 @@ package generation
 
 import (
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox/internal/store"
 )
 
 // ForDecision returns the generation of a replay, skip or mark. It exceeds the row's and the record's, because either may
 // be ahead, and every earlier message must become obsolete. It refuses nothing: the caller has checked the decision.
-func ForDecision(row int, rec *mesh.Record) int {
+func ForDecision(row int, rec *meshtype.Record) int {
 	return max(row, rec.Generation) + 1
 }
 
 // ForOwnerRefill returns the generation in which an owner gets a handled event again. It exceeds the record's, which would
 // otherwise supply the outcome, and the row's, which would otherwise ignore a failure. A refill names a period, not an
 // event, so it does not overrule an operator who settled the event.
-func ForOwnerRefill(row int, rec *mesh.Record) (next int, send bool) {
+func ForOwnerRefill(row int, rec *meshtype.Record) (next int, send bool) {
 	switch {
 	case rec == nil:
 		return row + 1, true
@@ -29,7 +29,7 @@ func ForOwnerRefill(row int, rec *mesh.Record) (next int, send bool) {
 // the handler from running. The row's generation does not count, because it belongs to the owner. A queue's refill fills
 // a gap, so it overrules a success only if the operator has asked to forget what the queue delivered. That includes a success
 // which is not recorded yet.
-func ForQueueRefill(rec *mesh.Record, forgetNotes bool) (next int, recorded bool) {
+func ForQueueRefill(rec *meshtype.Record, forgetNotes bool) (next int, recorded bool) {
 	switch {
 	case rec == nil && forgetNotes:
 		return 1, false
@@ -53,7 +53,7 @@ type Lost struct {
 // ForReopening returns the generation in which a row becomes pending again. An unsettled row still has its message, so
 // only an ordered owner needs it again, behind the lost events. Unlike a refill, a repair leaves an exhausted event
 // alone, since it had no effect to lose, unless its OnExhausted has run.
-func ForReopening(row Lost, rec *mesh.Record) (next int, reopen bool) {
+func ForReopening(row Lost, rec *meshtype.Record) (next int, reopen bool) {
 	needsMessage := row.Status == "dispatched" || row.Ordered
 	switch {
 	case row.Status == store.StatusPending: // already reopened
@@ -68,7 +68,7 @@ func ForReopening(row Lost, rec *mesh.Record) (next int, reopen bool) {
 		return rec.Generation + 1, row.Transactional
 	case rec.Closed(), rec.Exhausted:
 		return 0, false
-	case rec.Generation > row.Generation && rec.Status == mesh.RecordReplaying: // the replay will send the event
+	case rec.Generation > row.Generation && rec.Status == meshtype.RecordReplaying: // the replay will send the event
 		return 0, false
 	}
 	return rec.Generation + 1, needsMessage
@@ -95,7 +95,7 @@ const (
 // ForRedelivery decides about a suspect row. Here the row itself may have gone back in time, so a record that is ahead
 // wins. It is the only rule that may keep the row's generation: if just a failure's outcome was lost, the handler's
 // process reports it again from the record, which costs no attempt.
-func ForRedelivery(row Suspect, rec *mesh.Record) (next int, action Action) {
+func ForRedelivery(row Suspect, rec *meshtype.Record) (next int, action Action) {
 	switch {
 	case rec == nil && row.Exhausted && !row.Succeeded:
 		return 0, Leave
@@ -106,7 +106,7 @@ func ForRedelivery(row Suspect, rec *mesh.Record) (next int, action Action) {
 	case ledger.FunctionRan(rec) && rec.Generation >= row.Generation && (!row.Exhausted || rec.Generation > row.Generation):
 		// The row has not seen the run of OnExhausted, so the database may lack its effect.
 		return rec.Generation + 1, Redeliver
-	case rec.Status == mesh.RecordStarted, rec.Generation == row.Generation && row.Succeeded:
+	case rec.Status == meshtype.RecordStarted, rec.Generation == row.Generation && row.Succeeded:
 		// A run has started with an unknown result, or its success may be lost.
 		return max(row.Generation, rec.Generation) + 1, Redeliver
 	case rec.Generation > row.Generation:

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"testing"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
@@ -15,15 +15,15 @@ const (
 )
 
 func TestRulesSideBySide(t *testing.T) {
-	record := func(status string, generation int) *mesh.Record {
-		return &mesh.Record{Status: status, Generation: generation}
+	record := func(status string, generation int) *meshtype.Record {
+		return &meshtype.Record{Status: status, Generation: generation}
 	}
-	succeeded := record(mesh.RecordDispatched, 4)
+	succeeded := record(meshtype.RecordDispatched, 4)
 	succeeded.Attempts = []mesh.Attempt{{Generation: 4}}
-	exhausted := record(mesh.RecordFailed, 2)
+	exhausted := record(meshtype.RecordFailed, 2)
 	exhausted.Exhausted = true
 	functionRan := *exhausted
-	functionRan.OnExhausted = sibling.Exhaustion{State: sibling.ExhaustionRan, Generation: 2}
+	functionRan.OnExhausted = meshtype.Exhaustion{State: meshtype.ExhaustionRan, Generation: 2}
 
 	// Every row is in generation 2. Each rule gets every case, even one that its caller would not select.
 	for _, test := range []struct {
@@ -39,13 +39,13 @@ func TestRulesSideBySide(t *testing.T) {
 		{"exhausted without a record", situation{status: "failed", exhausted: true}, results{3, 3, 0, stays, stays}},
 		{"success of an exhausted row", situation{status: "failed", exhausted: true, successIn: 2}, results{3, 3, 0, stays, 3}},
 
-		{"started", situation{rec: record(mesh.RecordStarted, 4)}, results{5, 5, 0, stays, 5}},
-		{"started in an older generation", situation{rec: record(mesh.RecordStarted, 1)}, results{3, 3, 0, stays, 3}},
-		{"failure that the row lacks", situation{rec: record(mesh.RecordFailed, 2)}, results{3, 3, 0, stays, 2}},
-		{"retrying", situation{status: "failed", rec: record(mesh.RecordFailed, 2)}, results{3, 3, 0, stays, stays}},
-		{"retrying in order", situation{status: "failed", rec: record(mesh.RecordFailed, 2), ordered: true}, results{3, 3, 0, 3, stays}},
-		{"success of a retry", situation{status: "failed", rec: record(mesh.RecordFailed, 2), successIn: 2}, results{3, 3, 0, stays, 3}},
-		{"failed in a refill", situation{status: "dispatched", rec: record(mesh.RecordFailed, 3)}, results{4, 4, 0, 4, follows}},
+		{"started", situation{rec: record(meshtype.RecordStarted, 4)}, results{5, 5, 0, stays, 5}},
+		{"started in an older generation", situation{rec: record(meshtype.RecordStarted, 1)}, results{3, 3, 0, stays, 3}},
+		{"failure that the row lacks", situation{rec: record(meshtype.RecordFailed, 2)}, results{3, 3, 0, stays, 2}},
+		{"retrying", situation{status: "failed", rec: record(meshtype.RecordFailed, 2)}, results{3, 3, 0, stays, stays}},
+		{"retrying in order", situation{status: "failed", rec: record(meshtype.RecordFailed, 2), ordered: true}, results{3, 3, 0, 3, stays}},
+		{"success of a retry", situation{status: "failed", rec: record(meshtype.RecordFailed, 2), successIn: 2}, results{3, 3, 0, stays, 3}},
+		{"failed in a refill", situation{status: "dispatched", rec: record(meshtype.RecordFailed, 3)}, results{4, 4, 0, 4, follows}},
 		{"exhausted", situation{status: "failed", rec: exhausted, ordered: true, forget: true}, results{3, 3, stays, stays, stays}},
 		{"run of OnExhausted that the row lacks", situation{rec: &functionRan, transactional: true}, results{3, 3, stays, 3, 3}},
 
@@ -54,13 +54,13 @@ func TestRulesSideBySide(t *testing.T) {
 		{"recorded success in order", situation{rec: succeeded, ordered: true}, results{5, 5, stays, 5, stays}},
 		{"recorded success to forget", situation{rec: succeeded, forget: true}, results{5, 5, 5, stays, stays}},
 		{"unrecorded success to forget", situation{forget: true}, results{3, 3, 1, stays, 3}},
-		{"run to forget", situation{rec: record(mesh.RecordStarted, 4), forget: true}, results{5, 5, 5, stays, 5}},
+		{"run to forget", situation{rec: record(meshtype.RecordStarted, 4), forget: true}, results{5, 5, 5, stays, 5}},
 
-		{"skipped", situation{rec: record(mesh.RecordSkipped, 3), ordered: true}, results{4, stays, stays, stays, follows}},
-		{"skipped in an older generation", situation{rec: record(mesh.RecordSkipped, 1), ordered: true}, results{3, stays, stays, 3, 2}},
-		{"marked as handled", situation{rec: record(mesh.RecordDispatched, 3), ordered: true, forget: true}, results{4, stays, stays, stays, follows}},
-		{"replay that the row lacks", situation{rec: record(mesh.RecordReplaying, 3), ordered: true}, results{4, 4, 0, stays, follows}},
-		{"replay that was sent", situation{rec: record(mesh.RecordReplaying, 2), ordered: true}, results{3, 3, 0, 3, 2}},
+		{"skipped", situation{rec: record(meshtype.RecordSkipped, 3), ordered: true}, results{4, stays, stays, stays, follows}},
+		{"skipped in an older generation", situation{rec: record(meshtype.RecordSkipped, 1), ordered: true}, results{3, stays, stays, 3, 2}},
+		{"marked as handled", situation{rec: record(meshtype.RecordDispatched, 3), ordered: true, forget: true}, results{4, stays, stays, stays, follows}},
+		{"replay that the row lacks", situation{rec: record(meshtype.RecordReplaying, 3), ordered: true}, results{4, 4, 0, stays, follows}},
+		{"replay that was sent", situation{rec: record(meshtype.RecordReplaying, 2), ordered: true}, results{3, 3, 0, 3, 2}},
 	} {
 		if got := test.in.results(); got != test.want {
 			t.Errorf("%s: got %+v, want %+v", test.name, got, test.want)
@@ -72,7 +72,7 @@ type results struct{ decision, ownerRefill, queueRefill, reopening, redelivery i
 
 type situation struct {
 	status    string // default dispatching
-	rec       *mesh.Record
+	rec       *meshtype.Record
 	successIn int // generation of a success that is about to be applied, or 0
 
 	exhausted, ordered, transactional, forget bool
@@ -81,7 +81,7 @@ type situation struct {
 func (s situation) results() results {
 	const row = 2
 	status := cmp.Or(s.status, "dispatching")
-	r := results{ForDecision(row, cmp.Or(s.rec, &mesh.Record{})), stays, stays, stays, stays}
+	r := results{ForDecision(row, cmp.Or(s.rec, &meshtype.Record{})), stays, stays, stays, stays}
 	if next, send := ForOwnerRefill(row, s.rec); send {
 		r.ownerRefill = next
 	}

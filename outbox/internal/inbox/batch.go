@@ -13,12 +13,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/action"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
-	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
@@ -31,18 +31,18 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		return nil
 	}
 	return func(ctx context.Context, b mesh.Batch[T]) error {
-		attempts := make([]sibling.Recall, len(b))
+		attempts := make([]handlerdb.Recall, len(b))
 		for i := range b {
-			attempts[i] = sibling.RecallOf(b[i].Context())
+			attempts[i] = handlerdb.RecallOf(b[i].Context())
 			db.noteIfSuperseded(&b[i].Event, b[i].Note)
-			sibling.BeforeNote(b[i].Context())
+			handlerdb.BeforeNote(b[i].Context())
 		}
 		notes := notesOf(db.Schema, b)
 		var unnoted []Note
 		var found foundNotes
 		afterInsert := func(conn anydriver.Conn, fresh []Note) (err error) {
 			for i := range b {
-				if err := sibling.AfterNote(ctx, b[i].Context()); err != nil {
+				if err := handlerdb.AfterNote(ctx, b[i].Context()); err != nil {
 					return err
 				}
 			}
@@ -52,7 +52,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			return err
 		}
 		splittable, err := db.onceAll(ctx, notes, attempts, afterInsert, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
-			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
+			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return handlerdb.IsWithdrawn(d.Context()) }) {
 				return errWithdrawn
 			}
 			fresh, err := passFences(ctx, db, conn, b, fresh)
@@ -83,7 +83,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			case !splittable || errors.Is(err, errWithdrawn):
 				d.Fail(err)
 			case err != nil:
-			case sibling.FollowsEarlyCommit(d.Context()) && !inserted[e]:
+			case handlerdb.FollowsEarlyCommit(d.Context()) && !inserted[e]:
 				d.Fail(errStillNoted)
 			default:
 				n := noteOf(d.Context(), db.Schema, d.Subscription, e)
@@ -197,12 +197,12 @@ func undoIfFailed[T any](ctx context.Context, tx anydriver.Conn, b mesh.Batch[T]
 	var own, shared error
 	for i := range b {
 		d := &b[i]
-		switch failure := meshaccess.Private.Seat(d).Failure(); {
+		switch failure := consume.CallOf(d.Call).Seat().Failure(); {
 		case failure == nil:
 		case len(b) == 1 || isOwn(failure) || !isConflict(failure) && !broken():
 			own = gather.ErrUndone
 		default:
-			meshaccess.Private.Seat(d).Fail(nil)
+			consume.CallOf(d.Call).Seat().Fail(nil)
 			shared = cmp.Or(shared, failure)
 		}
 	}
@@ -229,7 +229,7 @@ var errSomeNoted = errors.New("some of the events were handled before")
 //
 // A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
 // but not all are new, as after a crash, a second transaction inserts them one by one.
-func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, attempts []sibling.Recall, inserted func(anydriver.Conn, []Note) error,
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, attempts []handlerdb.Recall, inserted func(anydriver.Conn, []Note) error,
 	fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (splittable bool, err error) {
 	insert := insertTogether[Tx]
 	var call handlerCall[Tx]

@@ -11,10 +11,10 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 	"jetmesh/outbox/internal/store"
@@ -69,7 +69,7 @@ func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
 		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of the handler's outbox client is nil: give it a pool"})
 	}
 	db.inbox.Store(new(identity.InboxName(db.Schema, "")))
-	return meshaccess.Private.InDatabase(sub, db)
+	return engine.InDatabase(sub, db)
 }
 
 func (db *DB[Tx]) Shared() bool  { return db.Turn != nil }
@@ -126,12 +126,12 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		noted, known, done := false, false, false
 		var found foundNotes
 		err = t.Run(ctx, func(tx Tx) error {
-			sibling.BeforeNote(ctx)
+			handlerdb.BeforeNote(ctx)
 			first, inbox, err := insertEither(ctx, t, &n)
 			switch {
 			case err != nil:
 			case first:
-				err = sibling.AfterNote(ctx, ctx)
+				err = handlerdb.AfterNote(ctx, ctx)
 			default:
 				found, err = readFound(ctx, t.AnyDriver(), n)
 			}
@@ -140,11 +140,11 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			}
 			var run readmodel.Run
 			if first {
-				sibling.AwaitRate(ctx)
-				if sibling.IsWithdrawn(ctx) {
+				handlerdb.AwaitRate(ctx)
+				if handlerdb.IsWithdrawn(ctx) {
 					return errWithdrawn
 				}
-				if err := db.checkMark(ctx, t, sibling.RecallOf(ctx)); err != nil {
+				if err := db.checkMark(ctx, t, handlerdb.RecallOf(ctx)); err != nil {
 					return err
 				}
 				if first, err = db.passFence(ctx, t.AnyDriver(), n); err != nil {
@@ -171,7 +171,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			return call.failure
 		})
 		switch {
-		case known && sibling.FollowsEarlyCommit(ctx):
+		case known && handlerdb.FollowsEarlyCommit(ctx):
 			return errStillNoted
 		case err == nil && !call.ended, known: // an earlier run has committed, whatever becomes of this transaction
 			n.report(ctx, !known, found)
@@ -211,7 +211,7 @@ func (n Note) Failed(err error) error {
 // Acquire reserves a connection for one handler run. On a pool it begins a transaction, because a wrapper has no other
 // way to hand out a connection. On a single connection it only takes the semaphore, because pgx closes a connection
 // whose statement is cancelled.
-func (db *DB[Tx]) Acquire(ctx context.Context) sibling.Connection {
+func (db *DB[Tx]) Acquire(ctx context.Context) handlerdb.Connection {
 	c := new(connection[Tx])
 	if db.Turn == nil {
 		c.begin(ctx, db)

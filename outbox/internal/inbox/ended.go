@@ -10,7 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh"
 )
 
@@ -21,7 +22,7 @@ type earlyCommit string
 
 var errStillNoted = mesh.Permanent(earlyCommit("a replay does not call the handler"))
 
-func (e earlyCommit) ErrorCode() string { return sibling.CodeCommittedEarly }
+func (e earlyCommit) ErrorCode() string { return invoke.CodeCommittedEarly }
 
 func (e earlyCommit) Error() string {
 	return "outbox: the handler committed tx and then failed. Finish the event by hand and skip it, " +
@@ -45,7 +46,7 @@ func (c *handlerCall[Tx]) run(ctx context.Context, t Transaction[Tx], n Note, ha
 	defer func() {
 		if c.returned && c.failure == nil {
 			c.ended = t.Ended()
-			sibling.NoteCommitting(ctx)
+			handlerdb.NoteCommitting(ctx)
 		} else {
 			c.ended = hasEnded(ctx, t)
 		}

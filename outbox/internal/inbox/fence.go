@@ -14,8 +14,9 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 )
@@ -23,8 +24,8 @@ import (
 // A fence says that OnExhausted has committed for an action. It is a row of the inbox, so that it is moved, renamed and
 // purged like a note.
 
-var errFenced = mesh.Permanent(&sibling.CodedError{
-	Code: sibling.CodeExhaustedBefore,
+var errFenced = mesh.Permanent(&invoke.CodedError{
+	Code: invoke.CodeExhaustedBefore,
 	Text: "outbox: OnExhausted has already run for this event or its key, so the handler was not called: replay the event to call it",
 })
 
@@ -43,7 +44,7 @@ type wantedFence struct {
 	ReplayAge  *float64 `json:"replayAge"` // the most seconds since the replay; nil without one
 }
 
-func (n Note) wantedFence(f *sibling.Fence) wantedFence {
+func (n Note) wantedFence(f *handlerdb.Fence) wantedFence {
 	w := wantedFence{Type: n.Event.Type, Key: n.fenceKey(), EventID: n.Event.ID, ReplayedIn: f.ReplayedIn}
 	if f.ReplayedIn > 0 {
 		w.ReplayAge = new((time.Since(f.ReplayedAt) + 2*clockskew.Processes).Seconds())
@@ -66,7 +67,7 @@ func (db *DB[Tx]) standingFences(ctx context.Context, tx anydriver.Conn, n Note,
 
 // passFence reports whether the event of a new note is to run. It returns an error if a fence keeps it from that.
 func (db *DB[Tx]) passFence(ctx context.Context, tx anydriver.Conn, n Note) (runs bool, err error) {
-	fence := sibling.FenceOf(ctx)
+	fence := handlerdb.FenceOf(ctx)
 	if fence == nil {
 		return true, nil
 	}
@@ -81,7 +82,7 @@ func (db *DB[Tx]) passFence(ctx context.Context, tx anydriver.Conn, n Note) (run
 // meetFence returns the result of an event that a fence has stopped. That may be a clash with the fence's event, or nil if
 // the event has already been handled as such a clash. ctx is the event's.
 func (n Note) meetFence(ctx context.Context, tx anydriver.Conn) (refusal, err error) {
-	attempt := sibling.RecallOf(ctx)
+	attempt := handlerdb.RecallOf(ctx)
 	if attempt == nil || n.digest() == "" {
 		return errFenced, nil
 	}
@@ -94,7 +95,7 @@ func (n Note) meetFence(ctx context.Context, tx anydriver.Conn) (refusal, err er
 	case own != nil:
 		return nil, nil
 	case fence != nil && fence.EventID != n.Event.ID:
-		refusal = attempt.CheckFence(ctx, sibling.Repeat{EventID: fence.EventID, Digest: (*int64)(fence.Digest)})
+		refusal = attempt.CheckFence(ctx, handlerdb.Repeat{EventID: fence.EventID, Digest: (*int64)(fence.Digest)})
 	}
 	return cmp.Or(refusal, errFenced), nil
 }
@@ -102,7 +103,7 @@ func (n Note) meetFence(ctx context.Context, tx anydriver.Conn) (refusal, err er
 // passFences is [DB.passFence] for a batch, and returns the notes of the events that are to run. If it fails an event, it
 // has the others run again.
 func passFences[T, Tx any](ctx context.Context, db *DB[Tx], tx anydriver.Conn, b mesh.Batch[T], fresh []Note) ([]Note, error) {
-	if sibling.FenceOf(b[0].Context()) == nil { // a batch has one handler
+	if handlerdb.FenceOf(b[0].Context()) == nil { // a batch has one handler
 		return fresh, nil
 	}
 	noted := eventsOf(fresh)
@@ -114,7 +115,7 @@ func passFences[T, Tx any](ctx context.Context, db *DB[Tx], tx anydriver.Conn, b
 			n := noteOf(d.Context(), db.Schema, d.Subscription, &b[i].Event)
 			asked = append(asked, d)
 			notes = append(notes, n)
-			wanted = append(wanted, n.wantedFence(sibling.FenceOf(d.Context())))
+			wanted = append(wanted, n.wantedFence(handlerdb.FenceOf(d.Context())))
 		}
 	}
 	standing, err := db.standingFences(ctx, tx, fresh[0], wanted...)
@@ -142,7 +143,7 @@ func OnExhausted[Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[
 		return nil
 	}
 	return func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		call := sibling.LastCallOf(ctx)
+		call := invoke.LastCallOf(ctx)
 		n := noteOf(ctx, db.Schema, d.Subscription, &d.Event)
 		called := false
 		err := db.once(ctx, n, d.Note, func(tx Tx) error {
@@ -172,7 +173,7 @@ func OnExhausted[Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[
 func (db *DB[Tx]) noteToFence(ctx context.Context, n Note) error {
 	const query = `select {{schema}}.note_to_fence($1, $2, $3, array(select json_array_elements_text($4::text::json)), $5, $6, $7::text::bigint)`
 	keys, _ := json.Marshal(append(Keys(n.Event), n.key())) // strings always encode
-	args := []any{n.Subscription, n.Event.Consumer, n.Event.Type, string(keys), n.Event.ID, n.fenceKey(), strconv.Itoa(sibling.FenceOf(ctx).Generation)}
+	args := []any{n.Subscription, n.Event.Consumer, n.Event.Type, string(keys), n.Event.ID, n.fenceKey(), strconv.Itoa(handlerdb.FenceOf(ctx).Generation)}
 	var turned bool
 	if err := anydriver.QueryRow(ctx, acquired[Tx](ctx).running.Load().conn, db.Schema.SQL(query), args, &turned); err != nil {
 		return fmt.Errorf("outbox: record that OnExhausted has run; it must return the error of a failed statement, and leave tx open: %w", err)
@@ -185,6 +186,6 @@ func (db *DB[Tx]) noteToFence(ctx context.Context, n Note) error {
 
 // becameFence reports whether the run that got ctx has left a fence instead of the note that it inserted.
 func becameFence(ctx context.Context) bool {
-	call := sibling.LastCallOf(ctx)
+	call := invoke.LastCallOf(ctx)
 	return call != nil && !call.Handled
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -30,7 +31,7 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 		}
 		ctx = context.WithoutCancel(ctx) // pgx would close the only connection
 	}
-	t, err := db.Begin(sibling.OwnTransaction(ctx))
+	t, err := db.Begin(handlerdb.OwnTransaction(ctx))
 	if err != nil {
 		return err
 	}
@@ -45,10 +46,10 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 }
 
 // errAwaitsRepair hands an event back, as in an outage.
-var errAwaitsRepair = mesh.Postpone(outagePostponement, sibling.ErrAwaitsRepair)
+var errAwaitsRepair = mesh.Postpone(outagePostponement, invoke.ErrAwaitsRepair)
 
 // checkMark returns an error if one of the attempts must wait for a repair. The transaction has inserted their notes.
-func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx], attempts ...sibling.Recall) error {
+func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx], attempts ...handlerdb.Recall) error {
 	if attempts[0] == nil || !attempts[0].ComparesMark() { // they are of one subscription
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
@@ -34,7 +34,7 @@ type Note struct {
 
 // noteOf returns the note of the event whose handler got ctx.
 func noteOf(ctx context.Context, schema store.Schema, subscription string, e *mesh.Event) Note {
-	return Note{Schema: schema, Subscription: subscription, Event: e, byID: e.IdempotencyKey != "" && sibling.RunsDespiteNote(ctx)}
+	return Note{Schema: schema, Subscription: subscription, Event: e, byID: e.IdempotencyKey != "" && handlerdb.RunsDespiteNote(ctx)}
 }
 
 // Key returns the idempotency key, or else the event's id prefixed with "#", which no key contains. The prefix is

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"jetmesh/internal/diagnose/lasterror"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgoutage"
@@ -33,7 +33,7 @@ var refusals = []string{
 }
 
 // errWithdrawn ends an attempt that has waited for its note, which a hung handler held.
-var errWithdrawn = mesh.Postpone(outagePostponement, fmt.Errorf("%w, because an operator has intervened", sibling.ErrNotCalled))
+var errWithdrawn = mesh.Postpone(outagePostponement, fmt.Errorf("%w, because an operator has intervened", invoke.ErrNotCalled))
 
 // Outage implements [sibling.Database].
 func (db *DB[Tx]) Outage() string {
@@ -115,10 +115,10 @@ func (db *DB[Tx]) beforeNote(ctx context.Context, t Transaction[Tx], err error) 
 // and neither does a wait for the note, which a frozen process may hold.
 func (db *DB[Tx]) beforeHandler(ctx context.Context, err error) error {
 	if db.noteOutage(ctx, err) {
-		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", sibling.ErrOutage, err))
+		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", invoke.ErrOutage, err))
 	}
 	if !db.Shared() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return mesh.Postpone(outagePostponement, fmt.Errorf("%w within its timeout: %w", sibling.ErrNotCalled, err))
+		return mesh.Postpone(outagePostponement, fmt.Errorf("%w within its timeout: %w", invoke.ErrNotCalled, err))
 	}
 	return err
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/pg/anydriver"
 )
 
@@ -18,7 +18,7 @@ select current_database()::text, source_id::text, stream_created is not null,
 from {{schema}}.meta`
 
 // RelayState implements [sibling.Database].
-func (db *DB[Tx]) RelayState(ctx context.Context) (s sibling.RelayState, err error) {
+func (db *DB[Tx]) RelayState(ctx context.Context) (s handlerdb.RelayState, err error) {
 	defer func() {
 		if p := recover(); p != nil { // of a wrapper's Begin
 			err = fmt.Errorf("panic: %v", p)

@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -54,7 +54,7 @@ func readFound(ctx context.Context, tx anydriver.Conn, dropped ...Note) (foundNo
 // setApart gives the context of the note's event a suffix, if the event's outbox has had its key for another tenant or
 // aggregate. The handler would otherwise write the earlier event's keys again.
 func (n Note) setApart(ctx, ofEvent context.Context, tx anydriver.Conn, log func(string)) (bool, error) {
-	attempt := sibling.RecallOf(ofEvent)
+	attempt := handlerdb.RecallOf(ofEvent)
 	if !n.second || n.Event.IdempotencyKey == "" || attempt == nil {
 		return false, nil
 	}
@@ -62,7 +62,7 @@ func (n Note) setApart(ctx, ofEvent context.Context, tx anydriver.Conn, log func
 	if err != nil || notes[0] == nil {
 		return false, err
 	}
-	apart, err := attempt.SetApart(ctx, sibling.Repeat{EventID: notes[0].EventID, Digest: (*int64)(notes[0].Digest)})
+	apart, err := attempt.SetApart(ctx, handlerdb.Repeat{EventID: notes[0].EventID, Digest: (*int64)(notes[0].Digest)})
 	if apart {
 		log("its key was that of the lost or purged event " + notes[0].EventID + ", so what it writes has a suffix")
 	}
@@ -82,13 +82,13 @@ func (s inSchema) QueryRow(ctx context.Context, statement string, args []any, de
 // report tells the attempt that got ctx which note its success rests on. A note that it has only found counts too: with
 // synchronous replication, a commit that was given up is visible although no standby has it.
 func (n Note) report(ctx context.Context, inserted bool, found foundNotes) {
-	attempt := sibling.RecallOf(ctx)
+	attempt := handlerdb.RecallOf(ctx)
 	if attempt == nil || inserted && becameFence(ctx) {
 		return
 	}
 	earlier := found[n.Event]
 	attempt.NoteEffect(cmp.Or(earlier.key, n.storedKey()), !inserted)
 	if earlier.Note != nil && earlier.EventID != n.Event.ID {
-		attempt.NoteRepeat(sibling.Repeat{EventID: earlier.EventID, Digest: (*int64)(earlier.Digest)})
+		attempt.NoteRepeat(handlerdb.Repeat{EventID: earlier.EventID, Digest: (*int64)(earlier.Digest)})
 	}
 }

@@ -1,7 +1,7 @@
 package line
 
 import (
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -16,9 +16,9 @@ func KeyOf(e *mesh.Event) Key { return Key{e.Consumer, e.AggregateType, e.Aggreg
 // commands do not, because an undo must pass its failed request. Nor do recurring events: Monday's failed report must not
 // stop Tuesday's.
 func Joins(e *mesh.Event) bool {
-	_, ofFlow := e.Headers[sibling.FlowKeyHeader]
+	_, ofFlow := e.Headers[wire.FlowKeyHeader]
 	_, recurs := e.Headers[recurringHeader]
-	return !ofFlow && !recurs && e.Type != sibling.FlowTimerType && e.Consumer != store.CommandsConsumer
+	return !ofFlow && !recurs && e.Type != wire.FlowTimerType && e.Consumer != store.CommandsConsumer
 }
 
 const recurringHeader = "jetmesh-recurring"
@@ -36,8 +36,8 @@ const (
 
 	// joinsOfP is [Joins] for row p, and joinsLineOfR says that it joins the line of r.
 	joinsLineOfR = `(p.consumer, p.aggregate_type, p.aggregate_id) is not distinct from (r.consumer, r.aggregate_type, r.aggregate_id) and ` + joinsOfP
-	joinsOfP     = `not p.headers ?| array['` + sibling.FlowKeyHeader + `', '` + recurringHeader + `']
-		and p.event_type <> '` + sibling.FlowTimerType + `' and p.consumer <> '` + store.CommandsConsumer + `'`
+	joinsOfP     = `not p.headers ?| array['` + wire.FlowKeyHeader + `', '` + recurringHeader + `']
+		and p.event_type <> '` + wire.FlowTimerType + `' and p.consumer <> '` + store.CommandsConsumer + `'`
 
 	// trackedInLineOfR selects the tracked rows p of the line of r, and inPlaceOrder sorts them. An equality in place of the
 	// array would let the planner drop the hash from the order.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -31,7 +33,7 @@ func TestOneBulkReplayAfterAnOutageLeavesEveryAggregateInOrder(t *testing.T) {
 		e.awaitRows(held, round*200-20)
 	}
 	meshtest.Await(t, "a durable without unacked messages", func() bool {
-		s, err := e.mesh.Subscription(t.Context(), "ledger")
+		s, err := engine.Of(e.mesh).Registry.Subscription(t.Context(), "ledger")
 		return err == nil && s.Durable.Lag() == 0
 	})
 	e.setFails(nil)
@@ -223,12 +225,12 @@ func TestOrderIsSwitchedOnAndOffWithoutADeploy(t *testing.T) {
 	e.write("before", 1)
 	e.awaitRows(exhausted, 1)
 
-	e.must(e.mesh.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(true)}, 0))
+	e.must(engine.Of(e.mesh).Registry.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(true)}, 0))
 	e.write("a", 3)
 	e.awaitRows(held, 2)
 	e.AwaitStatus(e.write("before", 1)[0], outbox.StatusDispatched) // its exhausted event holds nothing
 
-	e.must(e.mesh.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(false)}, 0))
+	e.must(engine.Of(e.mesh).Registry.SetSubscription(t.Context(), "ledger", mesh.Settings{Ordered: new(false)}, 0))
 	e.write("a", 1)
 	e.AwaitCount(outbox.StatusDispatched, 4)
 }
@@ -246,7 +248,7 @@ func TestMessageWithoutTheRelaysMarkIsReturned(t *testing.T) {
 	e.must(err)
 	e.handle()
 	meshtest.Await(t, "the message's ack", func() bool {
-		s, err := e.mesh.Subscription(t.Context(), "ledger")
+		s, err := engine.Of(e.mesh).Registry.Subscription(t.Context(), "ledger")
 		return err == nil && s.Durable.Lag() == 0
 	})
 	e.expectBooked("a")
@@ -260,7 +262,7 @@ func TestMessageWithoutTheRelaysMarkIsReturned(t *testing.T) {
 func (e *env) loseRow(id string) (letter uint64) {
 	e.t.Helper()
 	meshtest.Await(e.t, "the dead letter", func() bool {
-		e.must(e.mesh.EachDeadLetter(e.t.Context(), mesh.DeadFilter{}, func(d mesh.DeadLetter) error {
+		e.must(engine.Of(e.mesh).DeadLetters.EachDeadLetter(e.t.Context(), meshtype.DeadFilter{}, func(d meshtype.DeadLetter) error {
 			if d.ID == id {
 				letter = d.Seq
 			}
@@ -279,7 +281,7 @@ func (e *env) awaitAcks() {
 	stream, err := e.mesh.JetStream().Stream(e.t.Context(), e.mesh.Names.EventsStream())
 	e.must(err)
 	meshtest.Await(e.t, "a durable without unacked messages", func() bool {
-		s, err := e.mesh.Subscription(e.t.Context(), "ledger")
+		s, err := engine.Of(e.mesh).Registry.Subscription(e.t.Context(), "ledger")
 		return err == nil && s.Durable.AckFloor >= stream.CachedInfo().State.LastSeq
 	})
 }
@@ -349,7 +351,7 @@ func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {
 				tapped[d.AggregateID] = append(tapped[d.AggregateID], d.Data)
 				return nil
 			}))
-			e.must(e.mesh.Place(t.Context(), e.subscription(), tap))
+			e.must(engine.Of(e.mesh).Place(t.Context(), e.subscription(), tap))
 			e.Handle(tap)
 			stopRelay, stopHandler := e.relay(), e.handle()
 			for range 120 {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -48,14 +49,14 @@ func TestHoldSurvivesAPauseAndAMove(t *testing.T) {
 	e.relay()
 	e.write("a", 1)
 	e.awaitRows(held, 3)
-	_, err = e.mesh.PauseSubscription(t.Context(), "books", time.Now().Add(time.Hour))
+	_, err = engine.Of(e.mesh).Registry.PauseSubscription(t.Context(), "books", time.Now().Add(time.Hour), "")
 	e.must(err)
 	e.setFails(nil)
 	e.replay(ids[0])
 	e.write("a", 1)
 	e.awaitRows(exhausted, 0)
 	e.expectBooked("a")
-	_, err = e.mesh.ResumeSubscription(t.Context(), "books")
+	_, err = engine.Of(e.mesh).Registry.ResumeSubscription(t.Context(), "books")
 	e.must(err)
 	e.expectAllInOrder()
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
@@ -108,7 +109,7 @@ func (p orderProcess) main() error {
 	sub.MaxAttempts = 100
 	sub.Backoff = mesh.Backoff{Base: 20 * time.Millisecond, Cap: 2 * time.Second}
 	m.Handle(sub)
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }
 
 // start starts a process and returns it; it ends with the test.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -82,13 +83,13 @@ func TestPauseStopsARun(t *testing.T) {
 		e.write("a", 6)
 		e.relay()
 		meshtest.Await(t, "the second event", started.Load)
-		_, err := e.mesh.PauseSubscription(t.Context(), "ledger", time.Now().Add(time.Hour))
+		_, err := engine.Of(e.mesh).Registry.PauseSubscription(t.Context(), "ledger", time.Now().Add(time.Hour), "")
 		e.must(err)
 		time.Sleep(3 * time.Second)
 		release()
 		time.Sleep(10 * time.Second)
 		e.expectBooked("a", 1, 2)
-		_, err = e.mesh.ResumeSubscription(t.Context(), "ledger")
+		_, err = engine.Of(e.mesh).Registry.ResumeSubscription(t.Context(), "ledger")
 		e.must(err)
 		e.expectAllInOrder()
 	})
@@ -173,7 +174,7 @@ func TestOldMessagesAreNotRunAfterLaterEvents(t *testing.T) {
 
 func TestFollowersOfAMessageThatWentToADeadProcessWaitForIt(t *testing.T) {
 	onFakeTime(t, func(t *testing.T, e *env) {
-		e.must(e.mesh.Place(t.Context(), e.subscription()))
+		e.must(engine.Of(e.mesh).Place(t.Context(), e.subscription()))
 		e.write("a", 3)
 		e.relay()
 		c, err := e.stream().Consumer(t.Context(), e.mesh.Names.OwnerDurable("ledger"))
@@ -286,7 +287,7 @@ func TestReplayThatAMoveCopiesGoesOn(t *testing.T) {
 // The rows are as a killed relay leaves them.
 func TestHeadIsNotSentAgainAfterTheDedupeWindow(t *testing.T) {
 	onFakeTime(t, func(t *testing.T, e *env) {
-		e.must(e.mesh.Place(t.Context(), e.subscription()))
+		e.must(engine.Of(e.mesh).Place(t.Context(), e.subscription()))
 		e.write("a", 3)
 		stop := e.relay()
 		e.awaitRows(`status = 'dispatching'`, 1)

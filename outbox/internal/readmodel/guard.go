@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
@@ -42,7 +43,7 @@ type synced struct {
 }
 
 // Guard makes the handler that uses db call [Model.Enter].
-func (m *Model) Guard(db sibling.Database) {
+func (m *Model) Guard(db handlerdb.Database) {
 	handler := db.(Database)
 	handler.SetReadModel(m)
 	m.handlers.Store(handler.Identity(), handler)
@@ -83,7 +84,7 @@ func (m *Model) Enter(ctx context.Context, tx anydriver.Conn) (Run, error) {
 		known = &synced{err: errors.New("the process has just started")}
 	}
 	if known.err != nil {
-		return 0, mesh.Postpone(2*time.Second, sibling.Fault{Err: fmt.Errorf("the run of read model %s is not known: %w", m.Consumer, known.err)})
+		return 0, mesh.Postpone(2*time.Second, invoke.Fault{Err: fmt.Errorf("the run of read model %s is not known: %w", m.Consumer, known.err)})
 	}
 	var run int
 	switch err := anydriver.QueryRow(ctx, tx, m.Schema.SQL(`select coalesce({{schema}}.read_model_run($1), -1)`), []any{m.Consumer}, &run); {
@@ -95,7 +96,7 @@ func (m *Model) Enter(ctx context.Context, tx anydriver.Conn) (Run, error) {
 		m.readAt.Store(nil)
 	case run < known.emptied:
 		m.lost.Store(int64(known.emptied))
-		return 0, mesh.Postpone(30*time.Second, sibling.Fault{Err: fmt.Errorf("the database of read model %s has lost rebuild %d, as in a failover or a restore: "+
+		return 0, mesh.Postpone(30*time.Second, invoke.Fault{Err: fmt.Errorf("the database of read model %s has lost rebuild %d, as in a failover or a restore: "+
 			"run `jetmesh topics rebuild %[1]s --from oldest --reset` again", m.Consumer, known.emptied)})
 	}
 	return Run(run), nil

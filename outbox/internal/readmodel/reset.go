@@ -12,11 +12,11 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"

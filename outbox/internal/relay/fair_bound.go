@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -26,7 +27,7 @@ type tenantBound struct {
 	nextRead time.Time
 	tenants  map[tenantKey]*tenantLoad
 
-	owner  mesh.Durable // at the latest look
+	owner  meshtype.Durable // at the latest look
 	seenAt time.Time
 }
 
@@ -142,7 +143,7 @@ func (f *fairness) forgetAcked() {
 }
 
 // updateBound follows a look at the owner.
-func (f *fairness) updateBound(ctx context.Context, l *lane, p pacer, owner mesh.Durable) {
+func (f *fairness) updateBound(ctx context.Context, l *lane, p pacer, owner meshtype.Durable) {
 	if owner.Name == "" { // NATS has not answered
 		return
 	}
@@ -197,7 +198,7 @@ func (c *rosterCache) list(ctx context.Context, m *mesh.Mesh) ([]roster.Process,
 	}
 	ctx, cancel := context.WithTimeout(ctx, slowLook)
 	defer cancel()
-	processes, err := meshaccess.Engine(m).Registry.Processes(ctx)
+	processes, err := engine.Of(m).Registry.Processes(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,8 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -72,7 +74,7 @@ func (s *shop) handled() []int {
 
 func (s *shop) start(sub mesh.Subscription) (m *mesh.Mesh, stop func()) {
 	m, stop = s.Handle(sub)
-	s.must(m.WaitStarted(s.Context()))
+	s.must(engine.Of(m).WaitStarted(s.Context()))
 	return m, stop
 }
 
@@ -251,9 +253,9 @@ func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 		s.write("less", "", 400)
 		time.Sleep(51 * time.Second) // between two of the relay's reports, so that it races with neither
 
-		state, err := m.Subscription(s.Context(), "billing")
+		state, err := engine.Of(m).Registry.Subscription(s.Context(), "billing")
 		s.must(err)
-		health := subhealth.Read(s.Context(), subhealth.Sources{Mesh: m}, []mesh.SubscriptionState{state}).Of(&state)
+		health := subhealth.Read(s.Context(), subhealth.Sources{Mesh: m}, []meshtype.SubscriptionState{state}).Of(&state)
 		if left := s.written - len(s.handled()); health.State != subhealth.Healthy || health.Waiting < left || health.Waiting > left+25 || time.Since(health.OldestAt) < 49*time.Second {
 			s.t.Errorf("%d events are left, and the health is %+v", left, health)
 		}
@@ -280,7 +282,7 @@ func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 			where status = 'pending' and headers ->> 'tenant' = 'busy'`)
 		s.must(err)
 		time.Sleep(5 * time.Second)
-		state, err = m.Subscription(s.Context(), "billing")
+		state, err = engine.Of(m).Registry.Subscription(s.Context(), "billing")
 		s.must(err)
 		if got := state.Durable.FairQueue.Tenants; len(got) != 1 || got[0].Tenant != "less" {
 			s.t.Errorf("after a skip, the tenants are %v", got)
@@ -303,7 +305,7 @@ func TestDeployTurnsFairnessOnAndOff(t *testing.T) {
 		stop()
 		m, _ := s.start(plain)
 		time.Sleep(3 * time.Second)
-		state, err := m.Subscription(s.Context(), "billing")
+		state, err := engine.Of(m).Registry.Subscription(s.Context(), "billing")
 		if err != nil || state.Durable.FairBy != "" || state.Durable.Pending < 200 {
 			s.t.Errorf("the durable is %+v (%v)", state.Durable, err)
 		}
@@ -336,9 +338,9 @@ func TestProcessThatBindsAgainDoesNotBringFairByBack(t *testing.T) {
 		plain.FairBy = ""
 		_, stop := s.start(plain)
 		stop()
-		s.must(old.SetSubscription(s.Context(), "billing", mesh.Settings{Ordered: new(true)}, 30*time.Second))
+		s.must(engine.Of(old).Registry.SetSubscription(s.Context(), "billing", mesh.Settings{Ordered: new(true)}, 30*time.Second))
 		time.Sleep(10 * time.Second)
-		state, err := old.Subscription(s.Context(), "billing")
+		state, err := engine.Of(old).Registry.Subscription(s.Context(), "billing")
 		if err != nil || state.Durable.FairBy != "" {
 			s.t.Errorf("the durable is %+v (%v)", state.Durable, err)
 		}
@@ -373,7 +375,7 @@ func TestBadFairByIsRefused(t *testing.T) {
 		spaced.FairBy = "my tenant"
 		m := s.NewMesh()
 		m.Handle(spaced)
-		if err, ok := errors.AsType[*mesh.FieldError](m.Run(s.Context())); !ok || err.Field != "fairBy" {
+		if err, ok := errors.AsType[*mesh.FieldError](engine.Of(m).Run(s.Context())); !ok || err.Field != "fairBy" {
 			s.t.Errorf("got %v", err)
 		}
 	})

@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -133,7 +134,7 @@ func TestHangingTenantsLeaveTheOthersTheirShare(t *testing.T) {
 					s.t.Error("a quiet tenant's event has waited for 2 s")
 				}
 
-				state, err := m.Subscription(s.Context(), "billing")
+				state, err := engine.Of(m).Registry.Subscription(s.Context(), "billing")
 				s.must(err)
 				if unacked := state.Durable.AckPending; !c.ordered && unacked > (c.hanging+1)*40 {
 					s.t.Errorf("the process holds %d messages: the relay still sends those of the hanging tenants", unacked)
@@ -295,7 +296,7 @@ func TestSlotsAreNotKeptIdleOnceTheSurplusIsFull(t *testing.T) {
 		time.Sleep(5 * gatewayTimeout)
 		g.most.Store(0)
 		time.Sleep(gatewayTimeout + time.Second)
-		state, err := m.Subscription(s.Context(), "billing")
+		state, err := engine.Of(m).Registry.Subscription(s.Context(), "billing")
 		s.must(err)
 		if most, held := g.most.Load(), state.Durable.AckPending; most != 16 || held > 16+3*16+2 {
 			s.t.Errorf("%d calls run and the process holds %d messages, want 16 and one step of surplus", most, held)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/mesh"
 )
 
 // lagRoom divides a fair owner's MaxLag among its tenants. One tenant's hanging calls would otherwise use up the
@@ -43,7 +43,7 @@ func (r *lagRoom) add(tenant tenantKey) {
 }
 
 // updateLagRoom follows a look at the owner. It counts nothing below a quarter of the limit, where no tenant must wait.
-func (f *fairness) updateLagRoom(ctx context.Context, l *lane, p pacer, owner mesh.Durable) {
+func (f *fairness) updateLagRoom(ctx context.Context, l *lane, p pacer, owner meshtype.Durable) {
 	if owner.Name == "" { // NATS has not answered
 		return
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/tenant"
-	"jetmesh/mesh"
 )
 
 // A pacer is the owner of a consumer whose tenants take turns. The stream is kept short for it.
@@ -32,7 +32,7 @@ func (p pacer) tenantOf(it *item) string {
 	return ""
 }
 
-func pacersOf(list []mesh.Durable) map[string]pacer {
+func pacersOf(list []meshtype.Durable) map[string]pacer {
 	pacers := map[string]pacer{}
 	for _, d := range list {
 		for _, consumer := range d.Consumers {
@@ -45,7 +45,7 @@ func pacersOf(list []mesh.Durable) map[string]pacer {
 }
 
 // setPacersLocked replaces the pacers. A consumer whose queues no longer fit gets no events until they are dropped.
-func (t *routes) setPacersLocked(list []mesh.Durable) {
+func (t *routes) setPacersLocked(list []meshtype.Durable) {
 	pacers := pacersOf(list)
 	for consumer, before := range t.allPacers() {
 		now, fair := pacers[consumer]

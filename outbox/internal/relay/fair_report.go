@@ -10,10 +10,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 )
 
 const fairReportInterval = 2 * time.Second
@@ -36,11 +36,11 @@ func (f *fairness) reportLoop(ctx context.Context) error {
 	return nil
 }
 
-func (f *fairness) report(ctx context.Context) (map[string]mesh.FairQueue, error) {
+func (f *fairness) report(ctx context.Context) (map[string]meshtype.FairQueue, error) {
 	f.mu.Lock()
 	lanes := maps.Clone(f.lanes)
 	f.mu.Unlock()
-	report := map[string]mesh.FairQueue{}
+	report := map[string]meshtype.FairQueue{}
 	for consumer, l := range lanes {
 		q, oldest, newest := f.summarize(l)
 		if q.Events == 0 {
@@ -67,15 +67,15 @@ func (f *fairness) report(ctx context.Context) (map[string]mesh.FairQueue, error
 
 // summarize also returns the lane's lowest seq, and the longest queues by their highest seq. It leaves out retries,
 // which are counted as failed events.
-func (f *fairness) summarize(l *lane) (q mesh.FairQueue, oldest int64, newest map[int64]*tenantQueue) {
+func (f *fairness) summarize(l *lane) (q meshtype.FairQueue, oldest int64, newest map[int64]*tenantQueue) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	q = mesh.FairQueue{Events: l.turns.unsent(), Overflows: l.full}
+	q = meshtype.FairQueue{Events: l.turns.unsent(), Overflows: l.full}
 	queues := slices.SortedFunc(maps.Values(l.turns.byTenant), func(a, b *tenantQueue) int { return len(b.seqs) - len(a.seqs) })
 	queues = slices.DeleteFunc(queues, func(q *tenantQueue) bool { return len(q.seqs) == 0 })
 	newest = map[int64]*tenantQueue{}
 	for _, queue := range queues[:min(len(queues), subscribers.MaxListedTenants)] {
-		q.Tenants = append(q.Tenants, mesh.TenantEvents{Tenant: strings.ToValidUTF8(queue.tenant, ""), Events: len(queue.seqs)})
+		q.Tenants = append(q.Tenants, meshtype.TenantEvents{Tenant: strings.ToValidUTF8(queue.tenant, ""), Events: len(queue.seqs)})
 		newest[queue.seqs[len(queue.seqs)-1]] = queue
 	}
 	return q, l.turns.lowest(), newest

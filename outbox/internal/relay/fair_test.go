@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -105,10 +106,10 @@ func measureFullQueues(t *testing.T, ordered bool) {
 
 func TestWhoSetsThePace(t *testing.T) {
 	t.Parallel()
-	durable := func(name, fairBy string) mesh.Durable {
-		return mesh.Durable{Name: name, Subscription: name, FairBy: fairBy, Consumers: []string{name + "'s"}}
+	durable := func(name, fairBy string) meshtype.Durable {
+		return meshtype.Durable{Name: name, Subscription: name, FairBy: fairBy, Consumers: []string{name + "'s"}}
 	}
-	got := pacersOf([]mesh.Durable{durable("fair", "team"), durable("plain", ""), durable("hook_1", ""), durable("webhook-router_c", "")})
+	got := pacersOf([]meshtype.Durable{durable("fair", "team"), durable("plain", ""), durable("hook_1", ""), durable("webhook-router_c", "")})
 	if want := map[string]pacer{"fair's": {"fair", "team"}, "webhook-router_c's": {durable: "webhook-router_c"}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -6,8 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 )
 
 // A window holds the messages of a fair consumer that its pacer has not received yet. Its size is the number of recent
@@ -97,13 +98,13 @@ func (f *fairness) watch(ctx context.Context, l *lane) {
 }
 
 // fetch returns a zero durable if NATS does not answer.
-func (f *fairness) fetch(ctx context.Context, name string) mesh.Durable {
+func (f *fairness) fetch(ctx context.Context, name string) meshtype.Durable {
 	if name == "" {
-		return mesh.Durable{}
+		return meshtype.Durable{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, slowLook)
 	defer cancel()
-	d, _, err := f.m.Durable(ctx, name)
+	d, _, err := engine.Of(f.m).Registry.Durable(ctx, name)
 	if err != nil {
 		f.log.Debug().Err(err).Str("durable", name).Msg("cannot read the durable of a fair consumer")
 	}
@@ -129,7 +130,7 @@ func (w *window) adapt(before, delivered int, position uint64) (pause time.Durat
 
 // removeDelivered removes the messages that no longer wait for a durable, and counts those that it has received.
 // d is zero if NATS has not answered. Outcomes then free the window.
-func (f *fairness) removeDelivered(w *window, d mesh.Durable, asked time.Time) (delivered int) {
+func (f *fairness) removeDelivered(w *window, d meshtype.Durable, asked time.Time) (delivered int) {
 	p := f.publisher
 	p.mu.Lock()
 	defer p.mu.Unlock()

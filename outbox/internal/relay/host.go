@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // A Host provides the operations that the relay shares with the migration, query and operator code of package outbox,
@@ -37,11 +37,11 @@ type Host interface {
 	RecordSkips(ctx context.Context, ids []string) error
 	// ApplyRecord updates an event's row to match its failure record. It does nothing if the row is gone or a handler
 	// has settled it.
-	ApplyRecord(ctx context.Context, rec *mesh.Record) error
+	ApplyRecord(ctx context.Context, rec *meshtype.Record) error
 	// ApplyDecision is ApplyRecord, but also closes the record if a handler has settled the row.
-	ApplyDecision(ctx context.Context, rec *mesh.Record) error
+	ApplyDecision(ctx context.Context, rec *meshtype.Record) error
 	// ReplayRecord returns rec as it is after a replay by the relay, with a fresh retry budget. It stores nothing.
-	ReplayRecord(rec mesh.Record, rowGeneration int, reason string) *mesh.Record
+	ReplayRecord(rec meshtype.Record, rowGeneration int, reason string) *meshtype.Record
 }
 
 // A RowRef is the part of an outbox row that the relay compares with an operator's decision.

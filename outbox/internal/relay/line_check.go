@@ -11,9 +11,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/line"
 	"jetmesh/outbox/internal/store"
 )
@@ -228,12 +229,12 @@ func (c *lineChecker) askNATS(ctx context.Context, doubtful []*flight) {
 	defer cancel()
 	var ended []*flight
 	var lost []unsettledRow
-	owners := map[string]mesh.Durable{}
+	owners := map[string]meshtype.Durable{}
 	for _, f := range doubtful {
 		consumer, seq := f.line.key.Consumer, f.streamSeq.Load()
 		owner, known := owners[consumer]
 		if name := c.routes.subscription(consumer); !known && name != "" {
-			owner, _, _ = c.m.Durable(ctx, c.m.Names.OwnerDurable(name))
+			owner, _, _ = engine.Of(c.m).Registry.Durable(ctx, c.m.Names.OwnerDurable(name))
 			owners[consumer] = owner
 		}
 		switch {
@@ -259,7 +260,7 @@ func (c *lineChecker) askNATS(ctx context.Context, doubtful []*flight) {
 
 // isOver reports whether a superseded message was acked or deleted. NATS cannot tell of an ack while an older message is
 // unacked, so a delivered message is given up after the claim timeout.
-func (c *lineChecker) isOver(ctx context.Context, f *flight, owner mesh.Durable) bool {
+func (c *lineChecker) isOver(ctx context.Context, f *flight, owner meshtype.Durable) bool {
 	seq := f.streamSeq.Load()
 	if seq <= owner.Delivered && f.checks.deliveredAt.IsZero() {
 		f.checks.deliveredAt = time.Now()

@@ -13,9 +13,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/message/bounds"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
 	"jetmesh/outbox/internal/line"

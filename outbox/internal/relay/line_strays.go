@@ -12,10 +12,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/line"
@@ -138,7 +139,7 @@ select array(select o.stream_seq from {{schema}}.outbox o where o.tracked_status
 	and o.stream_seq > ($2::bigint[])[array_position($1::text[], o.consumer)] order by o.seq limit $3)`
 
 // findStrays returns the unacked messages of ordered owners that a recovery has left without a row that waits for them.
-func (r *recovery) findStrays(ctx context.Context, owners []mesh.Durable, sent sentMessages) (seqs []uint64, err error) {
+func (r *recovery) findStrays(ctx context.Context, owners []meshtype.Durable, sent sentMessages) (seqs []uint64, err error) {
 	var consumers []string
 	var floors []int64
 	for _, d := range owners {
@@ -180,7 +181,7 @@ func (r *recovery) loadStrays(ctx context.Context, stream jetstream.Stream, seqs
 			}
 			e, err := mesh.ParseMessage(raw.Header, raw.Data)
 			if _, own := r.ownMessage(raw); own && err == nil && line.Joins(&e) {
-				r.strays.add(strayOf(&e, seq, raw.Header.Get(sibling.HeaderNoRow) != ""))
+				r.strays.add(strayOf(&e, seq, raw.Header.Get(wire.HeaderNoRow) != ""))
 			}
 			return nil
 		})
@@ -216,7 +217,7 @@ func (c *lineChecker) awaitLostRuns(ctx context.Context) {
 
 // runningLines returns the long runs that processes report. A run names no consumer, so it stands for all of its subscription.
 func (c *lineChecker) runningLines(ctx context.Context) (map[line.Key][]roster.Run, error) {
-	processes, err := meshaccess.Engine(c.m).Registry.Processes(ctx)
+	processes, err := engine.Of(c.m).Registry.Processes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the running handlers: %w", err)
 	}
@@ -259,12 +260,12 @@ func (c *lineChecker) checkStrays(ctx context.Context) error {
 		return err
 	}
 	var ended []*stray
-	owners := map[string]mesh.Durable{}
+	owners := map[string]meshtype.Durable{}
 	for _, s := range list {
 		name := c.routes.subscription(s.key.Consumer)
 		owner, known := owners[name]
 		if !known && name != "" {
-			if owner, _, err = c.m.Durable(ctx, c.m.Names.OwnerDurable(name)); err != nil {
+			if owner, _, err = engine.Of(c.m).Registry.Durable(ctx, c.m.Names.OwnerDurable(name)); err != nil {
 				return err
 			}
 			owners[name] = owner
@@ -296,7 +297,7 @@ func (c *lineChecker) checkStrays(ctx context.Context) error {
 
 // mayRun reports whether a handler may yet run on a stray in the stream. NATS cannot tell of an ack while an older message
 // is unacked. But a process starts or hands back a message within AckWait, and reports a long run.
-func (c *lineChecker) mayRun(ctx context.Context, s *stray, owner mesh.Durable, runs bool) (bool, error) {
+func (c *lineChecker) mayRun(ctx context.Context, s *stray, owner meshtype.Durable, runs bool) (bool, error) {
 	if !owner.Ordered || owner.Lag() == 0 || s.streamSeq <= owner.AckFloor {
 		return false, nil
 	}
@@ -312,6 +313,6 @@ func (c *lineChecker) mayRun(ctx context.Context, s *stray, owner mesh.Durable, 
 	if !answered && (runs || time.Since(s.deliveredAt) < max(2*owner.AckWait, runsReportedIn)) {
 		return true, nil
 	}
-	rec, _, err := meshaccess.Engine(c.m).Ledger.Record(ctx, owner.Subscription, s.eventID)
-	return rec != nil && rec.Generation == s.generation && rec.Status == mesh.RecordFailed && !rec.Exhausted && (s.isCopy || !rec.WaitsInOutbox), err
+	rec, _, err := engine.Of(c.m).Ledger.Record(ctx, owner.Subscription, s.eventID)
+	return rec != nil && rec.Generation == s.generation && rec.Status == meshtype.RecordFailed && !rec.Exhausted && (s.isCopy || !rec.WaitsInOutbox), err
 }

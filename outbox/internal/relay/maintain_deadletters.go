@@ -8,10 +8,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/upkeep"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -20,7 +20,7 @@ import (
 func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
 	for seq := uint64(1); seq != 0; {
 		began := time.Now()
-		letters, next, err := meshaccess.Engine(p.m).DeadLetters.DeadLettersFrom(ctx, seq)
+		letters, next, err := engine.Of(p.m).DeadLetters.DeadLettersFrom(ctx, seq)
 		if err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open ma
 			if !p.owns(d.Source) || keep[d.ID] || open[recordKey(d.Subscription, d.ID)] {
 				continue
 			}
-			if err := p.m.DiscardDeadLetter(ctx, d.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+			if err := engine.Of(p.m).DeadLetters.DiscardDeadLetter(ctx, d.Seq); err != nil && !errors.Is(err, meshtype.ErrNoDeadLetter) {
 				return fmt.Errorf("purge dead letters: %w", err)
 			}
 		}

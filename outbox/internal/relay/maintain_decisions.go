@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
 )
@@ -62,7 +62,7 @@ const (
 )
 
 func (s *decisionSweeper) run(ctx context.Context) error {
-	open, err := meshaccess.Engine(s.m).Ledger.OpenDecisions(ctx)
+	open, err := engine.Of(s.m).Ledger.OpenDecisions(ctx)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 	if len(behind) == 0 {
 		return nil
 	}
-	records, err := meshaccess.Engine(s.m).Ledger.Records(ctx, decisions[0].Subscription, behindIDs)
+	records, err := engine.Of(s.m).Ledger.Records(ctx, decisions[0].Subscription, behindIDs)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (s *decisionSweeper) close(ctx context.Context, open []ledger.Decision) err
 		if keep[k] {
 			continue
 		}
-		if err := meshaccess.Engine(s.m).Ledger.CloseDecision(ctx, d); err != nil {
+		if err := engine.Of(s.m).Ledger.CloseDecision(ctx, d); err != nil {
 			return err
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -52,7 +52,7 @@ func (p *purger) purgeRecordsAndInbox(ctx context.Context) error {
 	open := map[string]bool{}
 	var closed []closedRecord
 	p.keptRecords = 0
-	err = meshaccess.Engine(p.m).Ledger.EachRecord(ctx, func(r *mesh.Record, revision uint64) {
+	err = engine.Of(p.m).Ledger.EachRecord(ctx, func(r *meshtype.Record, revision uint64) {
 		p.keptRecords++
 		switch {
 		case !r.Closed():
@@ -104,7 +104,7 @@ func (p *purger) purgeRecords(ctx context.Context, closed []closedRecord, kept t
 			key := [3]string{r.subscription, r.consumer, r.eventType}
 			oldest, known := outstanding[key]
 			if !known {
-				if oldest, err = meshaccess.Engine(p.m).Registry.Outstanding(ctx, r.subscription, r.consumer, r.eventType); err != nil {
+				if oldest, err = engine.Of(p.m).Registry.Outstanding(ctx, r.subscription, r.consumer, r.eventType); err != nil {
 					return err
 				}
 				outstanding[key] = oldest
@@ -112,7 +112,7 @@ func (p *purger) purgeRecords(ctx context.Context, closed []closedRecord, kept t
 			if !oldest.IsZero() && oldest.Before(r.updatedAt) {
 				continue
 			}
-			if err := meshaccess.Engine(p.m).Ledger.ForgetRecord(ctx, r.subscription, r.eventID, r.revision); err != nil {
+			if err := engine.Of(p.m).Ledger.ForgetRecord(ctx, r.subscription, r.eventID, r.revision); err != nil {
 				return err
 			}
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/mesh"
 )
 
 // A scrape fetches the streams' state at most once per streamsInterval, and waits at most streamsTimeout.
@@ -85,7 +86,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	if queued > 0 {
-		gauge(c.dead, float64(queued), "(queues)", mesh.KindQueue)
+		gauge(c.dead, float64(queued), "(queues)", meshtype.KindQueue)
 	}
 	for _, s := range streams {
 		gauge(c.streamMessages, float64(s.State.Msgs), s.Config.Name)
@@ -109,8 +110,8 @@ func (c *meshCollector) refresh() ([]*jetstream.StreamInfo, map[string]uint64) {
 		ctx, cancel := context.WithTimeout(context.Background(), streamsTimeout)
 		defer cancel()
 		var streamsErr, lettersErr error
-		c.streams, streamsErr = c.relay.m.Streams(ctx)
-		c.letters, lettersErr = c.relay.m.DeadLetterDepths(ctx)
+		c.streams, streamsErr = engine.Of(c.relay.m).Topology.Streams(ctx)
+		c.letters, lettersErr = engine.Of(c.relay.m).DeadLetters.DeadLetterDepths(ctx)
 		var durablesErr error
 		if s := c.relay.activeLoops.Load(); s != nil {
 			durablesErr = s.routeWatcher.ensureFresh(ctx)

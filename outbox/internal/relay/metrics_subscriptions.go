@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // subscriptions holds the latest listing of the mesh's durables, for metrics. It outlives a session, so that a restart
@@ -15,12 +15,12 @@ type subscriptions struct {
 }
 
 type listedDurable struct {
-	mesh.Durable
+	meshtype.Durable
 	lastActive time.Time // when a process last pulled or acked; initially, when the durable was first listed
 }
 
 // set stores a new listing and updates the activity times.
-func (s *subscriptions) set(list []mesh.Durable, now time.Time) {
+func (s *subscriptions) set(list []meshtype.Durable, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := make(map[string]listedDurable, len(list))

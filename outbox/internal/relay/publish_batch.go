@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 )
 
@@ -80,12 +79,12 @@ func (p *publisher) registerSent(list []outgoingMsg, atomic bool) {
 	}
 }
 
-var headerBuffers = sync.Pool{New: func() any { return new(sibling.HeaderBuffer) }}
+var headerBuffers = sync.Pool{New: func() any { return new(wire.HeaderBuffer) }}
 
 // writeAll writes messages to the connection. A message has headers only during its write, so all messages can share
 // one header map.
 func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
-	buffer := headerBuffers.Get().(*sibling.HeaderBuffer)
+	buffer := headerBuffers.Get().(*wire.HeaderBuffer)
 	defer headerBuffers.Put(buffer)
 	var batchID string
 	if atomic {
@@ -122,7 +121,7 @@ func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
 	return nil
 }
 
-func (it *item) setHeaders(buffer *sibling.HeaderBuffer) {
+func (it *item) setHeaders(buffer *wire.HeaderBuffer) {
 	if it.run == nil {
 		wire.SetHeaders(buffer, &it.event, it.msgID)
 	} else {

@@ -10,7 +10,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -71,7 +70,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		p.s.stats.duplicateOwn.Add(1)
 		it.publishedBefore = true
 		return again(p.replayID(it))
-	case sameEvent && raw.Header.Get(sibling.HeaderUnowned) != "" && p.ownerOf(it) != "":
+	case sameEvent && raw.Header.Get(wire.HeaderUnowned) != "" && p.ownerOf(it) != "":
 		// An old release sent the event without an owner, and did not mark its row. The owner skips that message.
 		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)

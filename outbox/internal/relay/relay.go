@@ -13,13 +13,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
@@ -93,7 +94,7 @@ type relayStats struct {
 // New returns a relay. It starts no goroutine.
 func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
-	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
+	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: engine.Of(m).Bus.Tuning}
 	r.health.grace = cfg.Grace
 	r.recurrer = recurrer.Recurrer{Schema: cfg.Schema, Instance: m.Instance(), Timeout: r.tuning.SettleTimeout, Log: log,
 		Retention: cfg.Retention, TopicRetention: cfg.TopicRetention}
@@ -207,11 +208,11 @@ func (r *Relay) validate(ctx context.Context) error {
 	}
 	r.hadSchema = true
 	r.recurrer.SchemaValid.Store(true)
-	err = r.m.EnsureTopology(ctx)
-	if bus.Unreachable(err) || meshaccess.Engine(r.m).Bus.AwaitsStreams(err) { // a stream whose creation timed out may also be reported as missing
+	err = engine.Of(r.m).Topology.EnsureTopology(ctx)
+	if bus.Unreachable(err) || engine.Of(r.m).Bus.AwaitsStreams(err) { // a stream whose creation timed out may also be reported as missing
 		return err
 	}
-	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) {
+	if differs := (*meshtype.TopologyError)(nil); errors.As(err, &differs) {
 		return &fatalError{err}
 	}
 	return err

@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
@@ -69,12 +68,12 @@ func (c *commandColumns) add(o *wire.Outcome) {
 		c.ended = append(c.ended, nil)
 		c.expires = append(c.expires, "")
 	}
-	if o.Command != sibling.CommandMade {
-		ended := o.Command == sibling.CommandEnded
+	if o.Command != wire.CommandMade {
+		ended := o.Command == wire.CommandEnded
 		c.ended[at] = &ended
 	}
 	switch {
-	case o.Command == sibling.CommandOpen:
+	case o.Command == wire.CommandOpen:
 		c.expires[at] = ""
 	case !o.CommandExpires.IsZero():
 		c.expires[at] = o.CommandExpires.UTC().Format(time.RFC3339)

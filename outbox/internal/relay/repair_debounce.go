@@ -7,9 +7,9 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 )
 
 // These statements make debounced events due: those with one of the ids $1, and all that go to the consumers $2. The
@@ -43,7 +43,7 @@ where id = any(array(
 // All other events keep waiting. So does one whose message was acked without a record, since nothing refers to it.
 func (r *recovery) releaseDebounced(ctx context.Context, sent sentMessages) error {
 	ids := slices.Clone(sent.missing)
-	err := meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+	err := engine.Of(r.m).Ledger.EachRecord(ctx, func(rec *meshtype.Record, _ uint64) {
 		if r.owns(rec.Source) {
 			ids = append(ids, rec.EventID)
 		}

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 )
 
 // A new timeline alone is no loss: after a planned switchover the standby has every commit. But the new server cannot
@@ -44,7 +44,7 @@ func (d *doubt) worked(durable *jetstream.ConsumerInfo) bool {
 
 // assess compares the database with what the relay has recorded and sent. delivered holds each owned consumer's last
 // delivered stream sequence.
-func (r *recovery) assess(ctx context.Context, earlier dbCheckpoint, owners []mesh.Durable, delivered map[string]uint64) (d doubt, err error) {
+func (r *recovery) assess(ctx context.Context, earlier dbCheckpoint, owners []meshtype.Durable, delivered map[string]uint64) (d doubt, err error) {
 	d.safeUntil, d.lost = r.compareLeases(earlier)
 	d.sent, err = r.findSent(ctx, earlier, d.safeUntil, owners)
 	if err != nil {
@@ -133,8 +133,8 @@ func (r *recovery) anyInFlight(ctx context.Context, delivered map[string]uint64,
 func (r *recovery) anyRetryDue(ctx context.Context, ids []string) (bool, error) {
 	waiting := map[string]bool{}
 	soon := r.m.Now().Add(clockskew.Servers)
-	err := meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
-		if rec.Subscription == r.routes.subscription(rec.Consumer) && rec.Status == mesh.RecordFailed && rec.NextRetryAt.After(soon) {
+	err := engine.Of(r.m).Ledger.EachRecord(ctx, func(rec *meshtype.Record, _ uint64) {
+		if rec.Subscription == r.routes.subscription(rec.Consumer) && rec.Status == meshtype.RecordFailed && rec.NextRetryAt.After(soon) {
 			waiting[rec.EventID] = true
 		}
 	})

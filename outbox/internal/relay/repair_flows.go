@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
 )
 
 // reportFailover writes a failover event for each flow consumer in $1 that this database has used: the consumer has a
@@ -23,7 +23,7 @@ where c in (select consumer from {{schema}}.scheduled where event_type = '` + fl
 
 // notifyFlowsOfFailover writes failover events if a flow or a participant may have lost a commit. Each event names
 // the period of the loss. Flows that were open in that period then check their steps with their participants.
-func (r *recovery) notifyFlowsOfFailover(ctx context.Context, d *doubt, owners []mesh.Durable, earlier dbCheckpoint) error {
+func (r *recovery) notifyFlowsOfFailover(ctx context.Context, d *doubt, owners []meshtype.Durable, earlier dbCheckpoint) error {
 	var consumers []string
 	for _, d := range owners {
 		consumers = append(consumers, d.Consumers...)
@@ -70,7 +70,7 @@ func (r *recovery) affectsFlows(ctx context.Context, d *doubt) (bool, error) {
 	if d.lost || !d.sent.recorded {
 		return true, nil
 	}
-	bus := meshaccess.Engine(r.m).Bus
+	bus := engine.Of(r.m).Bus
 	outcomes, err := bus.Open(ctx, r.m.Names.OutcomesStream())
 	if err != nil {
 		return false, err
@@ -86,7 +86,7 @@ func (r *recovery) affectsFlows(ctx context.Context, d *doubt) (bool, error) {
 	for info := range list.Info() {
 		listed++
 		durable, ok := registry.DurableOf(info)
-		settled := durable.Kind == mesh.KindOwner && onlyOutbox && !d.inFlight
+		settled := durable.Kind == meshtype.KindOwner && onlyOutbox && !d.inFlight
 		affected = affected || ok && !settled && d.worked(info)
 	}
 	if err := list.Err(); err != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -60,7 +61,7 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 	_, nc := natstest.Start(t)
 	m, err := mesh.New(nc, mesh.Config{Logger: zerolog.Nop()})
 	if err == nil {
-		err = m.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 16 << 20, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20})
+		err = engine.Of(m).Topology.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 16 << 20, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +88,7 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 			var err error
 			s.lease, err = s.takeLease(ctx)
 			check(nil, err)
-			routes := &routes{owners: map[string]*owner{"orders": {durable: mesh.Durable{Subscription: "orders"}}}}
+			routes := &routes{owners: map[string]*owner{"orders": {durable: meshtype.Durable{Subscription: "orders"}}}}
 			progress := new(readProgress)
 			progress.low.Store(int64(handled) + 1)
 			recovery := &recovery{session: s, readProgress: progress, routes: routes, checkpoint: dbCheckpoint{Unsure: map[string]uint64{"orders": lost}}}
@@ -129,7 +130,7 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 			repair("recordRunning", `locked_by = 'p'`, func() error {
 				var running runningColumns
 				for _, id := range ids {
-					running.add(&wire.Outcome{EventID: id, Working: &sibling.WorkingOn{Generation: 2, Attempt: 1}}, "p")
+					running.add(&wire.Outcome{EventID: id, Working: &wire.WorkingOn{Generation: 2, Attempt: 1}}, "p")
 				}
 				_, err := pool.Exec(ctx, s.cfg.Schema.SQL(recordRunning), running.args()...)
 				return err

@@ -14,10 +14,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
@@ -81,7 +82,7 @@ func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	var generations []int
 	err = r.awaitNATS(ctx, func() error {
 		ids, generations = nil, nil
-		return meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+		return engine.Of(r.m).Ledger.EachRecord(ctx, func(rec *meshtype.Record, _ uint64) {
 			if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
 				ids = append(ids, rec.EventID)
 				generations = append(generations, rec.Generation)
@@ -229,7 +230,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 		}
 		var records []ledger.Recorded
 		err := r.awaitNATS(ctx, func() (err error) {
-			records, err = meshaccess.Engine(r.m).Ledger.Records(ctx, owner, wanted)
+			records, err = engine.Of(r.m).Ledger.Records(ctx, owner, wanted)
 			return err
 		})
 		if err != nil {
@@ -297,8 +298,8 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 
 // replaySucceeded replays the events whose failure record holds a success, and returns their new records at the indexes
 // of rows. It writes the records concurrently, because the relay publishes nothing until it is done.
-func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, records []ledger.Recorded) ([]*mesh.Record, error) {
-	replays := make([]*mesh.Record, len(rows))
+func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, records []ledger.Recorded) ([]*meshtype.Record, error) {
+	replays := make([]*meshtype.Record, len(rows))
 	writing, ctx := errgroup.WithContext(ctx)
 	writing.SetLimit(replayConcurrency)
 	for i, known := range records {
@@ -308,7 +309,7 @@ func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, recor
 		// Reset the retry budget: the earlier retries led to the success that was lost.
 		next := r.host.ReplayRecord(*known.Record, rows[i].Generation, "the database lost the handler's committed transaction")
 		writing.Go(func() error {
-			err := meshaccess.Engine(r.m).Ledger.Decide(ctx, next, known.Revision)
+			err := engine.Of(r.m).Ledger.Decide(ctx, next, known.Revision)
 			if errors.Is(err, mesh.ErrConflict) {
 				return nil // another process has changed the record
 			}
@@ -321,7 +322,7 @@ func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, recor
 
 // followRecord updates a row to match its failure record. If the row stays locked for 3 s, it leaves the row to
 // decisionsLoop.
-func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
+func (r *recovery) followRecord(ctx context.Context, rec *meshtype.Record) error {
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	err := r.host.ApplyRecord(short, rec)
@@ -357,7 +358,7 @@ func (r *recovery) mayHaveMissedOutcome(ctx context.Context, it *item, stored ti
 	if err != nil || !remade {
 		return false, err
 	}
-	info, err := meshaccess.Engine(r.m).Registry.DurableInfo(ctx, r.m.Names.OwnerDurable(owner))
+	info, err := engine.Of(r.m).Registry.DurableInfo(ctx, r.m.Names.OwnerDurable(owner))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return false, nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -31,7 +32,7 @@ func TestRecoveryOutlastsAShortOutageOfNATS(t *testing.T) {
 
 	relay.tuning.NATSOutage = time.Minute
 	relay.log = zerolog.New(nil).Hook(zerolog.HookFunc(func(*zerolog.Event, zerolog.Level, string) {
-		if err := m.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+		if err := engine.Of(m).Topology.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 			t.Error(err)
 		}
 	}))

@@ -11,11 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -62,8 +63,8 @@ func (r *recovery) ownMessage(raw *jetstream.RawStreamMsg) (sentMessage, bool) {
 
 // findSent reads the events stream backwards. It stops at a message from before safeUntil, or at one whose row records
 // it: that commit came after the commits behind all earlier messages.
-func (r *recovery) findSent(ctx context.Context, earlier dbCheckpoint, safeUntil time.Time, owners []mesh.Durable) (sentMessages, error) {
-	stream, err := meshaccess.Engine(r.m).Bus.Events(ctx)
+func (r *recovery) findSent(ctx context.Context, earlier dbCheckpoint, safeUntil time.Time, owners []meshtype.Durable) (sentMessages, error) {
+	stream, err := engine.Of(r.m).Bus.Events(ctx)
 	if err != nil {
 		return sentMessages{}, err
 	}
@@ -92,10 +93,10 @@ func (r *recovery) findSent(ctx context.Context, earlier dbCheckpoint, safeUntil
 
 // searchUnacked goes on where other outboxes have sent too much for findSent. It compares only the owners' unacked
 // messages up to the stream sequence upTo, because no others can report a success for a debounced event.
-func (r *recovery) searchUnacked(ctx context.Context, stream jetstream.Stream, owners []mesh.Durable, upTo uint64, sent *sentMessages) error {
+func (r *recovery) searchUnacked(ctx context.Context, stream jetstream.Stream, owners []meshtype.Durable, upTo uint64, sent *sentMessages) error {
 	reading, cancel := context.WithTimeout(ctx, sentTimeout)
 	defer cancel()
-	byLag := func(a, b mesh.Durable) int { return cmp.Compare(a.Lag(), b.Lag()) } // a long backlog must not use up the others' time
+	byLag := func(a, b meshtype.Durable) int { return cmp.Compare(a.Lag(), b.Lag()) } // a long backlog must not use up the others' time
 	for _, d := range slices.SortedFunc(slices.Values(owners), byLag) {
 		if d.Lag() == 0 || d.AckFloor >= upTo {
 			continue
@@ -113,7 +114,7 @@ func (r *recovery) searchUnacked(ctx context.Context, stream jetstream.Stream, o
 }
 
 // readUnacked returns this outbox's messages to an owner between its ack floor and upTo, the latest first.
-func (r *recovery) readUnacked(ctx context.Context, stream jetstream.Stream, owner mesh.Durable, upTo uint64) (messages []sentMessage, complete bool) {
+func (r *recovery) readUnacked(ctx context.Context, stream jetstream.Stream, owner meshtype.Durable, upTo uint64) (messages []sentMessage, complete bool) {
 	for _, filter := range owner.Filters {
 		for from := owner.AckFloor + 1; from <= upTo; {
 			raw, err := streamread.First(ctx, stream, filter, from)

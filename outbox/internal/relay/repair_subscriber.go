@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/reopen"
 )
@@ -49,7 +49,7 @@ func (t *routes) isStopped(consumer string) bool {
 }
 
 func (s *session) marks() marks.Store {
-	return marks.In(meshaccess.Engine(s.m).Registry.Checkpoints.Bucket, s.m.Now)
+	return marks.In(engine.Of(s.m).Registry.Checkpoints.Bucket, s.m.Now)
 }
 
 // loadRepairs reads the parts that this outbox was asked for, and tells the routes. A session must call it before it

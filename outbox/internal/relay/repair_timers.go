@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync/atomic"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -38,7 +38,7 @@ func (r *recovery) firedBefore(ctx context.Context) (only []string, err error) {
 	}
 	err = r.awaitNATS(ctx, func() error {
 		only = []string{}
-		return meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+		return engine.Of(r.m).Ledger.EachRecord(ctx, func(rec *meshtype.Record, _ uint64) {
 			if r.owns(rec.Source) {
 				only = append(only, store.IDPrefix(rec.EventID))
 			}

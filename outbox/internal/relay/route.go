@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // routes is the relay's cached view of the durables on the events stream; routeWatcher refreshes it. Rows wait in the
@@ -18,15 +18,15 @@ type routes struct {
 	claimTimeout time.Duration
 
 	mu               sync.Mutex
-	owners           map[string]*owner // keyed by consumer
-	ownerless        map[string]bool   // the consumers that have taps, and that no subscription owns or has claimed
-	durables         map[string]*owner // the same owners, keyed by durable name
-	all              []mesh.Durable    // the latest listing of all durables
-	relisted         bool              // since takeListing was called
-	ordered          map[string]bool   // by consumer: whether its owner is ordered; kept when the owner disappears
-	consumersToRead  []string          // consumers whose waiting rows the reader must read
-	missing          map[string]bool   // consumers that have waiting rows and no durable
-	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
+	owners           map[string]*owner  // keyed by consumer
+	ownerless        map[string]bool    // the consumers that have taps, and that no subscription owns or has claimed
+	durables         map[string]*owner  // the same owners, keyed by durable name
+	all              []meshtype.Durable // the latest listing of all durables
+	relisted         bool               // since takeListing was called
+	ordered          map[string]bool    // by consumer: whether its owner is ordered; kept when the owner disappears
+	consumersToRead  []string           // consumers whose waiting rows the reader must read
+	missing          map[string]bool    // consumers that have waiting rows and no durable
+	lastSeqAtListing uint64             // the stream's last sequence when the durables were listed
 
 	unowned  unownedConsumers
 	repaired repairedConsumers
@@ -35,7 +35,7 @@ type routes struct {
 
 // An owner is the durable that owns a consumer.
 type owner struct {
-	durable       mesh.Durable
+	durable       meshtype.Durable
 	refreshedAt   time.Time        // when durable was fetched from the server
 	initialCredit int64            // credit as granted at the latest refresh
 	credit        int64            // messages that may be published before the next refresh; 0 stops publishing
@@ -45,7 +45,7 @@ type owner struct {
 }
 
 // newOwner builds an owner from a durable's current state. lagsNow reports whether the owner has just started to lag.
-func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
+func (t *routes) newOwner(d meshtype.Durable) (o *owner, lagsNow bool) {
 	before := t.durables[d.Name]
 	room := t.creditOf(d)
 	o = &owner{durable: d, refreshedAt: time.Now(), initialCredit: room, credit: room, byteCredit: t.lagShare.bytes - int64(float64(d.Lag())*t.lagShare.avgMsgBytes), lagging: room == 0, floors: ackFloorHistory(before, d, t.claimTimeout)}
@@ -237,14 +237,14 @@ func (t *routes) ackFloor(consumer string) uint64 {
 }
 
 // idle reports whether a durable had acked all its messages below a sequence at the latest listing.
-func (t *routes) idle(d mesh.Durable, below uint64) bool {
+func (t *routes) idle(d meshtype.Durable, below uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return d.Lag() == 0 && below <= t.lastSeqAtListing+1
 }
 
 // list returns the durables of the latest listing.
-func (t *routes) list() (owners []mesh.Durable) {
+func (t *routes) list() (owners []meshtype.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.durables {
@@ -254,7 +254,7 @@ func (t *routes) list() (owners []mesh.Durable) {
 }
 
 // takeListing returns the durables of the latest listing, once.
-func (t *routes) takeListing() []mesh.Durable {
+func (t *routes) takeListing() []meshtype.Durable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.relisted {
@@ -277,10 +277,10 @@ func (t *routes) withOwnersOf(consumers, durables []string) []string {
 }
 
 // withUnanswered adds to a listing the last known state of durables that did not respond, because they still exist.
-func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh.Durable {
+func (t *routes) withUnanswered(list []meshtype.Durable, unanswered []string) []meshtype.Durable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []mesh.Durable // old entries go first, so that current ones override them
+	var all []meshtype.Durable // old entries go first, so that current ones override them
 	for _, d := range t.all {
 		if slices.Contains(unanswered, d.Name) {
 			all = append(all, d)
@@ -292,7 +292,7 @@ func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh
 // applyListing replaces the routes with a new listing. upTo is the stream's last sequence at that listing, and ownerless
 // has the consumers with taps alone. The result news reports whether waiting rows can now be published, and lagging
 // lists the owners that have started to lag.
-func (t *routes) applyListing(list []mesh.Durable, upTo uint64, ownerless map[string]bool) (news bool, lagging []mesh.Durable) {
+func (t *routes) applyListing(list []meshtype.Durable, upTo uint64, ownerless map[string]bool) (news bool, lagging []meshtype.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	owners, durables := map[string]*owner{}, map[string]*owner{}
@@ -335,7 +335,7 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, ownerless map[st
 }
 
 // setOrderedLocked updates routes.ordered.
-func (t *routes) setOrderedLocked(list []mesh.Durable) {
+func (t *routes) setOrderedLocked(list []meshtype.Durable) {
 	ordered := map[string]bool{}
 	maps.Copy(ordered, t.ordered)
 	for consumer := range t.owners {
@@ -367,10 +367,10 @@ func (t *routes) stale() (durables []string) {
 
 // update refreshes one durable. same is false if its configuration has changed, which calls for a full listing. news
 // reports whether waiting rows can now be published, and lags whether the owner has started to lag.
-func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
+func (t *routes) update(d meshtype.Durable) (same, news, lags bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if i := slices.IndexFunc(t.all, func(known mesh.Durable) bool { return known.Name == d.Name }); i >= 0 {
+	if i := slices.IndexFunc(t.all, func(known meshtype.Durable) bool { return known.Name == d.Name }); i >= 0 {
 		t.all[i] = d
 	}
 	before := t.durables[d.Name]

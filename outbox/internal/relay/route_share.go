@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // A lagShare is the share of the stream that each lagging owner may take.
@@ -44,7 +44,7 @@ func (t *routes) lagLimit() uint64 {
 // creditOf returns how many messages may be published to a durable before its next refresh. A durable that ran out of
 // credit gets more only when its lag is below half the limit, so that publishing does not stop and start every second.
 // A fair one gets more at once, since its failing tenants may keep half of the limit; see [lagRoom].
-func (t *routes) creditOf(d mesh.Durable) int64 {
+func (t *routes) creditOf(d meshtype.Durable) int64 {
 	lag, limit := d.Lag(), t.lagLimit()
 	open := limit
 	if before := t.durables[d.Name]; before != nil && before.credit == 0 && d.FairBy == "" {
@@ -58,7 +58,7 @@ func (t *routes) creditOf(d mesh.Durable) int64 {
 
 // ackFloorHistory appends a durable's ack floor to its history. It drops old samples, but keeps the newest one that is
 // at least a claim timeout old as the first entry.
-func ackFloorHistory(before *owner, d mesh.Durable, claim time.Duration) []ackFloorSample {
+func ackFloorHistory(before *owner, d meshtype.Durable, claim time.Duration) []ackFloorSample {
 	now := time.Now()
 	var floors []ackFloorSample
 	if before != nil && before.durable.Created.Equal(d.Created) && before.durable.AckFloor <= d.AckFloor {

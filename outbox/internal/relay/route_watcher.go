@@ -10,10 +10,10 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
-	"jetmesh/mesh"
 )
 
 // A routeWatcher keeps the routes up to date. Listing all durables is expensive, and a mesh may have many relays. So
@@ -83,7 +83,7 @@ func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstrea
 		return l.list(ctx, info)
 	}
 	for _, name := range durables {
-		d, _, err := l.m.Durable(ctx, name)
+		d, _, err := engine.Of(l.m).Registry.Durable(ctx, name)
 		if err != nil { // a listing shows whether the durable is gone or only lacks a leader
 			return l.list(ctx, info)
 		}
@@ -121,7 +121,7 @@ func (l *routeWatcher) confirmOwners(ctx context.Context, items []*item) {
 		if owner == "" {
 			continue
 		}
-		d, _, err := l.m.Durable(asking, l.m.Names.OwnerDurable(owner))
+		d, _, err := engine.Of(l.m).Registry.Durable(asking, l.m.Names.OwnerDurable(owner))
 		if err == nil && (!slices.Contains(d.Consumers, consumer) || d.Ordered != l.routes.inOrder(consumer)) {
 			_ = l.refresh(ctx, true) // routesLoop reports a failure that lasts
 			return
@@ -145,7 +145,7 @@ func (l *routeWatcher) ensureFresh(ctx context.Context) error {
 // listings for a while.
 func (l *routeWatcher) watchClaims(ctx context.Context) error {
 	for _, consumer := range l.routes.needingOwner(maxClaimChecks) {
-		name, err := meshaccess.Engine(l.m).Registry.ClaimedBy(ctx, consumer)
+		name, err := engine.Of(l.m).Registry.ClaimedBy(ctx, consumer)
 		if err != nil {
 			return err
 		}
@@ -161,8 +161,8 @@ func (l *routeWatcher) watchClaims(ctx context.Context) error {
 }
 
 func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) error {
-	list, err := l.m.Durables(ctx)
-	unanswered := (*mesh.UnansweredError)(nil)
+	list, err := engine.Of(l.m).Registry.Durables(ctx)
+	unanswered := (*meshtype.UnansweredError)(nil)
 	if err != nil && !errors.As(err, &unanswered) {
 		return err
 	}
@@ -194,7 +194,7 @@ func (l *routeWatcher) unclaimed(ctx context.Context, consumers []string) (map[s
 	asking.SetLimit(maxDurableRequests)
 	for i, consumer := range consumers {
 		asking.Go(func() (err error) {
-			names[i], err = meshaccess.Engine(l.m).Registry.ClaimedBy(ctx, consumer)
+			names[i], err = engine.Of(l.m).Registry.ClaimedBy(ctx, consumer)
 			return err
 		})
 	}
@@ -208,14 +208,14 @@ func (l *routeWatcher) unclaimed(ctx context.Context, consumers []string) (map[s
 	return unclaimed, err
 }
 
-func (l *routeWatcher) logLag(d mesh.Durable) {
+func (l *routeWatcher) logLag(d meshtype.Durable) {
 	l.log.Warn().Str("subscription", d.Subscription).Uint64("lag", d.Lag()).Int("ack_pending", d.AckPending).
 		Msg("a subscription lags: further events of its consumers wait in the outbox until it has caught up")
 }
 
 // tappedOnly lists the sources that have no durable, while one of their taps has. After a loss of NATS's data, the
 // owner may be about to return too.
-func tappedOnly(list []mesh.Durable, sources map[string]string) (consumers []string) {
+func tappedOnly(list []meshtype.Durable, sources map[string]string) (consumers []string) {
 	owned := map[string]bool{}
 	for _, d := range list {
 		for _, consumer := range d.Consumers {

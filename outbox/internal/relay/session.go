@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/traffic"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
@@ -134,7 +134,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	r.log.Info().Str("source", s.sourceID).Int64("epoch", l.epoch).Int64("from_seq", loops.reader.cursor+1).Msg("relay works")
 
 	denied := make(chan error, 1)
-	defer meshaccess.Engine(r.m).Bus.OnDenied(func(e *mesh.PermissionError) bool { return loops.reader.publisher.denied(e, denied) })()
+	defer engine.Of(r.m).Bus.OnDenied(func(e *mesh.PermissionError) bool { return loops.reader.publisher.denied(e, denied) })()
 	part(&wg, serving, "permissions", func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():

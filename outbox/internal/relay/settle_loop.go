@@ -6,7 +6,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/engine/wire"
 )
@@ -133,7 +132,7 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 			msg.TermWithReason("unreadable")
 		} else {
-			got = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)})
+			got = append(got, outcomeMsg{msg, batch, msg.Headers().Get(wire.InboxHeader)})
 			n += len(batch.Outcomes)
 			awaited = awaited || s.lines.awaits(batch.Outcomes)
 			s.gatherer.Add(time.Now(), len(batch.Outcomes))

@@ -11,14 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
-	"jetmesh/mesh/event"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -99,13 +98,13 @@ func (s *settler) skipVanished(ctx context.Context, stream jetstream.Stream, o *
 	if !own || owner == "" {
 		return nil
 	}
-	records := meshaccess.Engine(s.m).Ledger
+	records := engine.Of(s.m).Ledger
 	rec, revision, err := records.Record(ctx, owner, o.EventID)
 	if err != nil || rec == nil || rec.Closed() || rec.Exhausted || rec.Generation != o.Generation {
 		return err
 	}
 	rec.Generation++ // so that a redelivery does not run the handler
-	rec.Status = mesh.RecordSkipped
+	rec.Status = meshtype.RecordSkipped
 	rec.NextRetryAt = time.Time{}
 	rec.DecidedBy = ledger.ByRelay
 	rec.Reason = "its outbox has lost the event"
@@ -117,7 +116,7 @@ func (s *settler) skipVanished(ctx context.Context, stream jetstream.Stream, o *
 // copyMessage publishes the copy at once. The failure record delays its handler until the retry is due. The
 // copy of a line's message holds that line.
 func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *wire.Outcome) error {
-	var e event.Event
+	var e mesh.Event
 	acked, err := stream.GetMsg(ctx, o.StreamSeq)
 	switch {
 	case err == nil:
@@ -141,7 +140,7 @@ func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *w
 		subject = s.m.Names.ReplaySubject(owner, e.Consumer, e.Type)
 	}
 	msg := e.Message(subject, wire.RetryWithoutRowID(e.ID, o.StreamSeq))
-	msg.Header.Set(sibling.HeaderNoRow, "1")
+	msg.Header.Set(wire.HeaderNoRow, "1")
 	acks, errs := natsconn.Of(s.m.JetStream()).PublishAll(ctx, msg)
 	if errs[0] == nil && acked.Header.Get(wire.HeaderAfter) == wire.AfterNothing {
 		s.strays.add(strayOf(&e, acks[0].Sequence, true))

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -62,9 +64,9 @@ func TestFailingEventWithoutARowIsRetried(t *testing.T) {
 		}
 	}
 	operator := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
-	var letters []mesh.DeadLetter
+	var letters []meshtype.DeadLetter
 	meshtest.Await(t, "a dead letter", func() bool {
-		letters, _, _ = operator.Mesh.DeadLetters(env.Context(), mesh.DeadFilter{}, 10, "")
+		letters, _, _ = engine.Of(operator.Mesh).DeadLetters.DeadLetters(env.Context(), meshtype.DeadFilter{}, 10, "")
 		return len(letters) > 0
 	})
 	if _, err := operator.ReplayDead(env.Context(), letters[0].Seq, outbox.Action{By: "test"}); err != nil {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
@@ -78,7 +78,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	r.consumers = append(r.consumers, consumer)
 	recalling, stopRecalling := context.WithCancel(ctx)
 	r.watching.Go(func() {
-		failover.RecallOutcomes(recalling, meshaccess.Engine(s.m).Bus, durable.CachedInfo(), pullFailed)
+		failover.RecallOutcomes(recalling, engine.Of(s.m).Bus, durable.CachedInfo(), pullFailed)
 	})
 	r.watching.Go(func() {
 		defer stopRecalling()

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -109,7 +109,7 @@ const countReopened = `
 select count(*) filter (where not exhausted), count(*) filter (where exhausted and o.updated_at > now() - $4::float8 * interval '1 s'
 	and not (` + functionRan + ` and not exists (
 		select from {{schema}}.outbox_attempt a where (a.event_id, a.generation) = (o.id, o.generation)
-			and a.error_code not in ('` + sibling.CodeOnExhaustedRan + `', '` + sibling.CodeOnExhaustedFailed + `'))))
+			and a.error_code not in ('` + invoke.CodeOnExhaustedRan + `', '` + invoke.CodeOnExhaustedFailed + `'))))
 from unnest(array['pending', 'dispatching', 'failed', 'replay', 'retry', 'republish', 'redeliver', 'held']) t (status), lateral (
 	select o.*, o.tracked_status = 'failed' and o.next_retry_at is null as exhausted from {{schema}}.outbox o
 	where o.tracked_status = t.status and (o.consumer, o.seq) >= ($1::text, $2) and (o.consumer, o.seq) <= ($1::text, $3)

@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
@@ -52,7 +52,7 @@ const resent = `(o.generation > 0 and o.status in ('pending', 'dispatching', 'fa
 
 // functionRan is the SQL condition that row o is exhausted, and that its last attempt was a successful run of OnExhausted.
 const functionRan = `(o.status = 'failed' and o.next_retry_at is null and (select true from {{schema}}.outbox_attempt a
-	where (a.event_id, a.generation, a.attempt) = (o.id, o.generation, o.attempt) and a.error_code = '` + sibling.CodeOnExhaustedRan + `') is true)`
+	where (a.event_id, a.generation, a.attempt) = (o.id, o.generation, o.attempt) and a.error_code = '` + invoke.CodeOnExhaustedRan + `') is true)`
 
 // selectLostRows finds the lost rows among the next $3 rows of consumer $1 after seq $2. It scans by seq, because no index
 // covers settled_at. $4 is marks.Reader.Types. The lost period began $5 seconds ago, and ended $6 seconds ago, at time $7.
@@ -130,7 +130,7 @@ func (r *Repairer) reopenRows(ctx context.Context, owner string, ordered bool, r
 	for i, row := range rows {
 		ids[i] = row.ID
 	}
-	records, err := meshaccess.Engine(r.Mesh).Ledger.Records(ctx, owner, ids)
+	records, err := engine.Of(r.Mesh).Ledger.Records(ctx, owner, ids)
 	if err != nil {
 		return nil, err
 	}

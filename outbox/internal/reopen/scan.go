@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -40,7 +40,7 @@ func (r *Repairer) startScans(ctx context.Context, parts []Part) error {
 		if p.Report != nil || slices.ContainsFunc(r.scans, func(s *scan) bool { return isSameRepair(l, s.loss) }) {
 			continue
 		}
-		owner, _, err := meshaccess.Engine(r.Mesh).Registry.Owner(ctx, l.Consumer)
+		owner, _, err := engine.Of(r.Mesh).Registry.Owner(ctx, l.Consumer)
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/migrationfile"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
@@ -46,7 +45,7 @@ func read(t *testing.T, path string) string {
 
 func source(t *testing.T) migrationfile.Source {
 	t.Helper()
-	s, err := outboxaccess.Private.MigrationSource(outbox.DefaultSchema)
+	s, err := outbox.DefaultSchema.MigrationSource()
 	must(t, err)
 	return s
 }

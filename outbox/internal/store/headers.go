@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/tenant"
@@ -17,7 +17,7 @@ import (
 
 // ownHeaders are the headers that the mesh adds to a delivered event. They would be wrong on any other.
 var ownHeaders = []string{
-	subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, recurring.NameHeader, recurring.MissedHeader, cloudevent.ZoneHeader,
+	mesh.PublishedIDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, recurring.NameHeader, recurring.MissedHeader, cloudevent.ZoneHeader,
 	taps.Header, taps.HeaderRecorded,
 }
 

@@ -2,7 +2,7 @@ package store
 
 import (
 	"jetmesh/internal/engine/action"
-	"jetmesh/mesh"
+	"jetmesh/internal/engine/meshtype"
 )
 
 // CommandsConsumer is the consumer of compensation commands that were written in a transaction. Its handler, the
@@ -24,8 +24,8 @@ const MaxReadBytes = 8 << 20
 const MaxDecisionBatch = 250
 
 // HandlerSucceeded reports whether a failure record was closed by a successful attempt, not by an operator.
-func HandlerSucceeded(rec *mesh.Record) bool {
-	if rec.Status != mesh.RecordDispatched || len(rec.Attempts) == 0 {
+func HandlerSucceeded(rec *meshtype.Record) bool {
+	if rec.Status != meshtype.RecordDispatched || len(rec.Attempts) == 0 {
 		return false
 	}
 	last := rec.Attempts[len(rec.Attempts)-1]

@@ -14,8 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -156,7 +157,7 @@ func TestRemovedTapLeavesNothingWaiting(t *testing.T) {
 	e.relay()
 	e.write(1, 3)
 	e.awaitRows(ofStats, 3)
-	e.must(e.NewMesh().RemoveSubscription(t.Context(), "stats", mesh.RemoveOptions{Force: true}))
+	e.must(engine.Of(e.NewMesh()).Registry.RemoveSubscription(t.Context(), "stats", meshtype.RemoveOptions{Force: true}))
 	e.awaitRows(ofStats+` and status = 'skipped'`, 3)
 	e.AwaitStatus(e.write(4, 4)[0], outbox.StatusDispatched)
 	e.awaitNoMessagesOfStats()
@@ -186,7 +187,7 @@ func TestMessageThatOutlivesItsTapIsDeleted(t *testing.T) {
 	e.awaitRows(ofStats, 1)
 	stop()
 	m := e.NewMesh()
-	e.must(m.RemoveSubscription(t.Context(), "stats", mesh.RemoveOptions{Force: true}))
+	e.must(engine.Of(m).Registry.RemoveSubscription(t.Context(), "stats", meshtype.RemoveOptions{Force: true}))
 	_, err := m.JetStream().Publish(t.Context(), m.Names.EventSubject("stats-on-orders", placed.Type), []byte("1"))
 	e.must(err)
 	e.relay()
@@ -202,9 +203,9 @@ func TestRenamedTapKeepsItsCopies(t *testing.T) {
 	e.write(1, 2)
 	e.awaitRows(ofStats, 2)
 	m := e.NewMesh()
-	e.must(m.RenameSubscription(t.Context(), "stats", "figures", true))
+	e.must(engine.Of(m).Registry.RenameSubscription(t.Context(), "stats", "figures", true))
 	m.Handle(stats.tap("figures"))
-	if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "a renamed tap keeps its first name") {
+	if err := engine.Of(m).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "a renamed tap keeps its first name") {
 		t.Errorf("under the new name alone: %v", err)
 	}
 	renamed := stats.tap("stats")
@@ -238,7 +239,7 @@ func TestOperatorNamesATapsSources(t *testing.T) {
 	e.start(owner(), mesh.Handle(placed.For("billing"), succeed))
 	e.start(stats.tap("stats"))()
 	e.relay()
-	_, err := e.NewMesh().RefilterSubscription(t.Context(), "stats", []string{"billing"}, mesh.RefilterOptions{Force: true})
+	_, err := engine.Of(e.NewMesh()).Registry.RefilterSubscription(t.Context(), "stats", []string{"billing"}, meshtype.RefilterOptions{Force: true})
 	e.must(err)
 	e.start(mesh.Tap("stats", mesh.Handle(placed.For("billing"), stats.handle)))
 	e.write(1, 1)
@@ -255,7 +256,7 @@ func TestRelayRestoresAStoppedTapThatNATSHasLost(t *testing.T) {
 	e.relay()
 	e.write(1, 1)
 	e.awaitRows(ofStats, 1)
-	registry := meshaccess.Engine(e.NewMesh()).Registry
+	registry := engine.Of(e.NewMesh()).Registry
 	e.must(registry.Checkpoints.Delete(t.Context(), floors.Taps))
 	meshtest.Await(t, "the tap's declaration", func() bool {
 		all, err := registry.Taps(t.Context())
@@ -492,7 +493,10 @@ func TestLargestEventReachesATapAndItsDeadLetter(t *testing.T) {
 	event.Payload = nil
 	event.Payload = make([]byte, int(e.NC.MaxPayload())-event.NeededMaxPayload())
 	e.Write(event)
-	meshtest.Await(t, "the dead letter", func() bool { _, err := e.NewMesh().DeadLetter(t.Context(), 1); return err == nil })
+	meshtest.Await(t, "the dead letter", func() bool {
+		_, err := engine.Of(e.NewMesh()).DeadLetters.DeadLetter(t.Context(), 1)
+		return err == nil
+	})
 	e.awaitRows(`status = 'failed' and retry_count = 6`, 1)
 }
 

@@ -12,9 +12,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -26,11 +27,11 @@ var copyInheritedRanges = copyInRanges(sentSinceStart + ` or ` + taps.InInherite
 // A leftover is what NATS has about one event of this outbox at such a tap.
 type leftover struct {
 	id       uuid.UUID
-	purged   bool         // the event has no row
-	message  uint64       // its sequence in the events stream, or 0
-	record   *mesh.Record // may be nil
+	purged   bool             // the event has no row
+	message  uint64           // its sequence in the events stream, or 0
+	record   *meshtype.Record // may be nil
 	revision uint64
-	letters  []mesh.DeadLetter
+	letters  []meshtype.DeadLetter
 }
 
 const leftoversPerStep = 200
@@ -50,7 +51,7 @@ func (c *Copier) inherit(ctx context.Context, consumer string, t taps.Tap) error
 	if list, err = c.withPurgedBacklog(ctx, events, t, list); err != nil {
 		return err
 	}
-	ledger := meshaccess.Engine(c.Mesh).Ledger
+	ledger := engine.Of(c.Mesh).Ledger
 	for part := range slices.Chunk(list, leftoversPerStep) {
 		for _, f := range part {
 			if rec := f.recordOfCopy(consumer, t); rec != nil {
@@ -64,7 +65,7 @@ func (c *Copier) inherit(ctx context.Context, consumer string, t taps.Tap) error
 		}
 		for _, f := range part {
 			for _, letter := range f.letters {
-				if err := c.Mesh.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+				if err := engine.Of(c.Mesh).DeadLetters.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, meshtype.ErrNoDeadLetter) {
 					return err
 				}
 			}
@@ -94,7 +95,7 @@ func (c *Copier) failuresOf(ctx context.Context, t taps.Tap) ([]*leftover, error
 		}
 		return byID[id]
 	}
-	err := meshaccess.Engine(c.Mesh).Ledger.EachRecord(ctx, func(rec *mesh.Record, revision uint64) {
+	err := engine.Of(c.Mesh).Ledger.EachRecord(ctx, func(rec *meshtype.Record, revision uint64) {
 		if rec.Subscription == t.Inherited.Subscription && rec.Consumer == t.Source {
 			f := of(rec.Source, rec.EventID)
 			f.record = rec
@@ -104,7 +105,7 @@ func (c *Copier) failuresOf(ctx context.Context, t taps.Tap) ([]*leftover, error
 	if err != nil {
 		return nil, err
 	}
-	err = c.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{Subscription: t.Inherited.Subscription, Consumer: t.Source}, func(letter mesh.DeadLetter) error {
+	err = engine.Of(c.Mesh).DeadLetters.EachDeadLetter(ctx, meshtype.DeadFilter{Subscription: t.Inherited.Subscription, Consumer: t.Source}, func(letter meshtype.DeadLetter) error {
 		f := of(letter.Source, letter.ID)
 		f.letters = append(f.letters, letter)
 		return nil
@@ -183,16 +184,16 @@ func (c *Copier) withPurgedBacklog(ctx context.Context, events jetstream.Stream,
 }
 
 // recordOfCopy returns nil for an event that has no result. A copy's row begins in generation 0.
-func (f *leftover) recordOfCopy(consumer string, t taps.Tap) *mesh.Record {
-	var rec mesh.Record
+func (f *leftover) recordOfCopy(consumer string, t taps.Tap) *meshtype.Record {
+	var rec meshtype.Record
 	switch {
-	case f.record != nil && (f.record.Status != mesh.RecordStarted || len(f.record.Attempts) > 0):
+	case f.record != nil && (f.record.Status != meshtype.RecordStarted || len(f.record.Attempts) > 0):
 		rec = *f.record
 	case f.record == nil && len(f.letters) > 0:
 		d := f.letters[len(f.letters)-1]
-		rec = mesh.Record{
+		rec = meshtype.Record{
 			Subscription: t.Inherited.Subscription, Source: d.Source, EventType: d.Type, AggregateType: d.AggregateType, AggregateID: d.AggregateID,
-			IdempotencyKey: d.IdempotencyKey, TraceID: d.TraceID, Status: mesh.RecordFailed, Exhausted: true, RetryCount: d.RetryCount,
+			IdempotencyKey: d.IdempotencyKey, TraceID: d.TraceID, Status: meshtype.RecordFailed, Exhausted: true, RetryCount: d.RetryCount,
 			MaxRetries: d.RetryCount, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage, Attempts: d.Attempts, CreatedAt: d.DiedAt, UpdatedAt: d.DiedAt,
 		}
 	default:
@@ -235,7 +236,7 @@ func (c *Copier) copyLeftovers(ctx context.Context, events jetstream.Stream, con
 		}
 		batch.Queue(c.Schema.SQL(insertCopies(listedRows)), consumer, store.UUIDs([]string{f.id.String()}))
 		e, err := c.eventOf(ctx, events, f)
-		if errors.Is(err, mesh.ErrNoDeadLetter) || errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && e == nil {
+		if errors.Is(err, meshtype.ErrNoDeadLetter) || errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && e == nil {
 			continue
 		}
 		if err != nil {
@@ -259,7 +260,7 @@ func (c *Copier) copyLeftovers(ctx context.Context, events jetstream.Stream, con
 // eventOf reads an event from NATS, if its row may not serve. Otherwise it returns nil.
 func (c *Copier) eventOf(ctx context.Context, events jetstream.Stream, f *leftover) (*mesh.Event, error) {
 	if len(f.letters) > 0 {
-		d, err := c.Mesh.DeadLetter(ctx, f.letters[len(f.letters)-1].Seq)
+		d, err := engine.Of(c.Mesh).DeadLetters.DeadLetter(ctx, f.letters[len(f.letters)-1].Seq)
 		if err != nil {
 			return nil, err
 		}

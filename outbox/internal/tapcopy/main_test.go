@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -46,7 +47,7 @@ func (e *env) relay() (stop func()) {
 func (e *env) start(subs ...mesh.Subscription) (stop func()) {
 	e.t.Helper()
 	m, stop := e.Handle(subs...)
-	e.must(m.WaitStarted(e.Context()))
+	e.must(engine.Of(m).WaitStarted(e.Context()))
 	return stop
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -55,7 +55,7 @@ func (c *Copier) skipRemoved(ctx context.Context) error {
 			err = c.session.Skip(ctx, ids, "its subscriber was removed")
 		}
 		if err == nil && len(ids) == 0 && r.skipped {
-			err = meshaccess.Engine(c.Mesh).Registry.PurgeRemovedTap(ctx, consumer)
+			err = engine.Of(c.Mesh).Registry.PurgeRemovedTap(ctx, consumer)
 		}
 		if err != nil {
 			return fmt.Errorf("skip the events of %s, which was removed: %w", consumer, err)

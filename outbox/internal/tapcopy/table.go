@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/private/meshaccess"
 )
 
 // Open loads the taps of a session whose reader starts after a seq.
@@ -68,7 +68,7 @@ func (c *Copier) load(ctx context.Context, change func(*pgx.Batch)) error {
 	return nil
 }
 
-func (c *Copier) bucket() *kv.Bucket { return meshaccess.Engine(c.Mesh).Registry.Checkpoints.Bucket }
+func (c *Copier) bucket() *kv.Bucket { return engine.Of(c.Mesh).Registry.Checkpoints.Bucket }
 
 const (
 	// insertType leaves out the rows up to seq $6 that were written before the type's start, even if they are not sent yet.

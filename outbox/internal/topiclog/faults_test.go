@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/testkit/faketime"
@@ -58,7 +59,7 @@ func TestCorruptRegistrationStopsNoOtherSubscriber(t *testing.T) {
 		e.AwaitCount("dispatched", 3)
 		await(e, 3, copiesOf, "known")
 		e.exec(e.Pool, `update mesh.topic_event set numbered_at = numbered_at - interval '1 hour'`)
-		if _, err := e.mesh.Subscriptions(t.Context()); err != nil {
+		if _, err := engine.Of(e.mesh).Registry.Subscriptions(t.Context()); err != nil {
 			t.Errorf("listing the subscriptions: %v, want no error", err)
 		}
 		m, err := mesh.New(e.NC, e.Mesh)
@@ -66,7 +67,7 @@ func TestCorruptRegistrationStopsNoOtherSubscriber(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.Handle(mesh.Handle(mesh.Topic[[]byte]{Type: "a", Codec: mesh.Raw}.Subscriber("run", mesh.FromOldest), succeed))
-		if err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "nats kv del mesh-floors topics=consumer=run") {
+		if err := engine.Of(m).Run(t.Context()); err == nil || !strings.Contains(err.Error(), "nats kv del mesh-floors topics=consumer=run") {
 			t.Errorf("Run with a corrupt registration returned %v, want the remedy", err)
 		}
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/testkit/faketime"
@@ -85,9 +87,9 @@ func TestLostStoreLosesNoSubscriberTombstoneRunOrPlace(t *testing.T) {
 }
 
 // checkpoints reads every key of one token as a checkpoint.
-func (e *env) checkpoints() map[string]mesh.Checkpoint {
+func (e *env) checkpoints() map[string]meshtype.Checkpoint {
 	e.t.Helper()
-	all, err := kv.Under[mesh.Checkpoint](e.t.Context(), kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()), "")
+	all, err := kv.Under[meshtype.Checkpoint](e.t.Context(), kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()), "")
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -164,7 +166,7 @@ func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
 	stop := e.relay()
 	e.publish("a", 1, 3)
 	j.expect(t, span(1, 3))
-	if _, err := e.mesh.PauseSubscription(t.Context(), "c", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(e.mesh).Registry.PauseSubscription(t.Context(), "c", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	// A written event that forwards the header is not a copy.
@@ -181,7 +183,7 @@ func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
 	await(e, 601, copiesOf, "c")
 	stop()
 	e.relay()
-	if _, err := e.mesh.ResumeSubscription(t.Context(), "c"); err != nil {
+	if _, err := engine.Of(e.mesh).Registry.ResumeSubscription(t.Context(), "c"); err != nil {
 		t.Fatal(err)
 	}
 	j.expect(t, append([]int{1, 2, 3, 100}, span(1, 300)...))

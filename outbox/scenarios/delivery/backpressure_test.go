@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -59,7 +60,7 @@ func on(t *testing.T, config string, topology mesh.Topology) *meshtest.Env {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.ApplyTopology(t.Context(), topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), topology); err != nil {
 		t.Fatal(err)
 	}
 	return env

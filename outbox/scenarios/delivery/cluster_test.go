@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -278,8 +280,8 @@ func (c *clusterChain) skip(t *testing.T, id string) {
 		}
 		return err == nil
 	})
-	rec, _, err := m.Record(t.Context(), "ghosts", id)
-	if row, _ := c.Row(id); err != nil || rec == nil || rec.Status != mesh.RecordSkipped || row.Status != outbox.StatusSkipped {
+	rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "ghosts", id)
+	if row, _ := c.Row(id); err != nil || rec == nil || rec.Status != meshtype.RecordSkipped || row.Status != outbox.StatusSkipped {
 		t.Errorf("refused %d times, then record %+v, row %s, %v", refused, rec, row.Status, err)
 	}
 	t.Logf("the skip was refused %d times", refused) // none, if there was another leader already

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -132,7 +133,7 @@ func TestOrderedSubscriberEndsOnTheLastCommit(t *testing.T) {
 					return nil
 				})
 				m, _ := env.Handle(sub)
-				fixture.RequireNoError(t, m.WaitStarted(t.Context()))
+				fixture.RequireNoError(t, engine.Of(m).WaitStarted(t.Context()))
 				env.Relay(outbox.RelayConfig{})
 
 				var all errgroup.Group

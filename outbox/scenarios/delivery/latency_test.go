@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -65,7 +66,7 @@ func TestWaitingConsumersShareOneRead(t *testing.T) {
 	}
 	m, _ := env.Handle(subs...)
 	meshtest.Await(t, "all durables", func() bool {
-		list, err := m.Durables(t.Context())
+		list, err := engine.Of(m).Registry.Durables(t.Context())
 		return err == nil && len(list) == consumers
 	})
 	exec(t, env, `update mesh.outbox set tracked_status = status`)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -217,7 +218,7 @@ func TestScrapeOfManySubscriptionsAsksForNone(t *testing.T) {
 		name := fmt.Sprint("subscriber-", i)
 		_, err := m.JetStream().CreateConsumer(t.Context(), m.Names.EventsStream(), jetstream.ConsumerConfig{
 			Durable: m.Names.OwnerDurable(name), FilterSubject: m.Names.ConsumerFilter(name),
-			AckPolicy: jetstream.AckExplicitPolicy, MemoryStorage: true, Metadata: map[string]string{"mesh.kind": mesh.KindOwner, "mesh.consumers": name},
+			AckPolicy: jetstream.AckExplicitPolicy, MemoryStorage: true, Metadata: map[string]string{"mesh.kind": meshtype.KindOwner, "mesh.consumers": name},
 		})
 		if err != nil {
 			t.Fatal(err)

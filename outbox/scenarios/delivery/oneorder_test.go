@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -67,7 +68,7 @@ func (l *priceList) subscribe(change ...func(*mesh.Subscription)) mesh.Subscript
 		set(&sub)
 	}
 	m, _ := l.Handle(sub, mesh.Handle(repriced.Subscriber("prices", mesh.FromOldest), note))
-	fixture.RequireNoError(l.t, m.WaitStarted(l.t.Context()))
+	fixture.RequireNoError(l.t, engine.Of(m).WaitStarted(l.t.Context()))
 	return sub
 }
 

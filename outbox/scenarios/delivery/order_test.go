@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -330,7 +331,7 @@ func TestSkippedHeadLetsItsFollowersGoOn(t *testing.T) {
 	other.AggregateID = "O-2"
 	env.AwaitStatus(env.Write(other)[0].Row.ID, outbox.StatusDispatched)
 	meshtest.Await(t, "the blocked aggregate", func() bool {
-		blocked, err := m.Blocked(t.Context(), "orders")
+		blocked, err := engine.Of(m).Ledger.Blocked(t.Context(), "orders")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -116,7 +117,7 @@ func TestStartWarnsIfOnceHandlersCanTakeEveryConnection(t *testing.T) {
 		m.Handle(subs...)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		_ = m.Run(ended)
+		_ = engine.Of(m).Run(ended)
 		if warned := log.Has("can take every connection", want); warned != (want != "") {
 			t.Errorf("want a warning with %q, or none for \"\"; the log is %s", want, &log)
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
@@ -147,15 +146,15 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 			return scan[string](t, env, `select coalesce(command_ended::text, 'nothing') from mesh.outbox where id = '`+id+`'`) == want
 		})
 	}
-	tell(sibling.CommandMade)
+	tell(wire.CommandMade)
 	is("false")
-	tell(sibling.CommandEnded, sibling.CommandMade)
+	tell(wire.CommandEnded, wire.CommandMade)
 	is("true")
-	tell(sibling.CommandMade, sibling.CommandOpen)
+	tell(wire.CommandMade, wire.CommandOpen)
 	is("false")
 	const epoch = `select lease_epoch from mesh.meta`
 	began, tx := scan[int64](t, env, epoch), fixture.LockRow(t, env, id)
-	tell(sibling.CommandEnded)
+	tell(wire.CommandEnded)
 	other := env.Write(meshtest.Event("orders"))[0].Row.ID
 	fixture.Settle(t, env, "orders", wire.Outcome{EventID: other, Attempt: 1})
 	env.AwaitStatus(other, outbox.StatusDispatched)
@@ -197,7 +196,7 @@ func TestCommandComesBackWhenOnlyTheBridgesSuccessOutlivesTheStore(t *testing.T)
 		t.Fatal(err)
 	}
 	subject := "mesh.outcomes." + scan[string](t, env, `select source_id::text from mesh.meta`)
-	if _, err := fixture.RelayJetStream(t, env.NC).PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{sibling.InboxHeader: {sibling.NoInbox}}, Data: data}); err != nil {
+	if _, err := fixture.RelayJetStream(t, env.NC).PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{wire.InboxHeader: {wire.NoInbox}}, Data: data}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)

@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -71,7 +72,7 @@ func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 		if row.RetryCount != 3 || row.ErrorMessage != "out of paper" || attempts[0].ErrorMessage != "out of paper" {
 			t.Errorf("row %+v, attempts %+v; want RetryCount 3 and the error 'out of paper' in both", row, attempts)
 		}
-		if rec, _, err := m.Record(t.Context(), "labels", w.Row.ID); rec != nil || err != nil {
+		if rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "labels", w.Row.ID); rec != nil || err != nil {
 			t.Errorf("record %+v, %v; want no record", rec, err)
 		}
 	}
@@ -103,14 +104,14 @@ func TestSettledRecordsMakeRoomForOpenOnes(t *testing.T) {
 	p := fixture.Purger(t, env, fixture.Week, 2*fixture.Week)
 	source := scan[string](t, env, `select source_id::text from mesh.meta`)
 	put := func(id, status string, age time.Duration) {
-		rec := &mesh.Record{EventID: id, Subscription: "orders", Source: source, Consumer: "orders", EventType: "order.created", Status: status, UpdatedAt: time.Now().Add(-age)}
-		if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, 0); err != nil {
+		rec := &meshtype.Record{EventID: id, Subscription: "orders", Source: source, Consumer: "orders", EventType: "order.created", Status: status, UpdatedAt: time.Now().Add(-age)}
+		if err := engine.Of(m).Ledger.Decide(t.Context(), rec, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	put("open", mesh.RecordFailed, time.Hour)
-	put("settled", mesh.RecordDispatched, time.Hour)
-	put("young", mesh.RecordSkipped, 0)
+	put("open", meshtype.RecordFailed, time.Hour)
+	put("settled", meshtype.RecordDispatched, time.Hour)
+	put("young", meshtype.RecordSkipped, 0)
 	for i, want := range []int{3, 2} {
 		if err := p.Ledger(t.Context()); err != nil {
 			t.Fatal(err)

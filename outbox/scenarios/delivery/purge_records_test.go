@@ -12,7 +12,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -51,8 +52,8 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 		msg := e.Message("mesh.dead."+subscription+".orders.order.created", uuid.NewString())
 		msg.Header["mesh-subscription"] = []string{subscription}
 		msg.Header["mesh-died-at"] = []string{time.Now().UTC().Format(time.RFC3339Nano)}
-		data, err := json.Marshal(mesh.Record{EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: "orders", EventType: "order.created",
-			Status: map[bool]string{true: mesh.RecordFailed, false: mesh.RecordDispatched}[subscription == "hook_1"], Exhausted: true, UpdatedAt: time.Now()})
+		data, err := json.Marshal(meshtype.Record{EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: "orders", EventType: "order.created",
+			Status: map[bool]string{true: meshtype.RecordFailed, false: meshtype.RecordDispatched}[subscription == "hook_1"], Exhausted: true, UpdatedAt: time.Now()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,12 +104,12 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 		t.Errorf("rows %v", left(t, env))
 	}
 	purge(time.Millisecond)
-	check("old", map[string]string{"orders." + ids["failed"]: mesh.RecordFailed, "hook_1." + ids["replayed"]: mesh.RecordFailed, "orders." + foreign.ID: mesh.RecordDispatched},
+	check("old", map[string]string{"orders." + ids["failed"]: meshtype.RecordFailed, "hook_1." + ids["replayed"]: meshtype.RecordFailed, "orders." + foreign.ID: meshtype.RecordDispatched},
 		map[string]bool{"orders." + ids["failed"]: true, "hook_1." + ids["replayed"]: true, "orders." + foreign.ID: true})
 	if got := env.Count(outbox.StatusFailed); got != 1 || left(t, env)["orders"] != 1 {
 		t.Errorf("rows %v", left(t, env))
 	}
-	if open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
+	if open, err := engine.Of(m).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
 		t.Errorf("open decisions %+v, error %v; want none", open, err)
 	}
 	// The failed one can still be replayed.
@@ -166,33 +167,33 @@ func TestRecordThatChangedIsNotForgotten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec := &mesh.Record{EventID: uuid.NewString(), Subscription: "orders", Generation: 1, Status: mesh.RecordSkipped, UpdatedAt: time.Now()}
-	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, 0); err != nil {
+	rec := &meshtype.Record{EventID: uuid.NewString(), Subscription: "orders", Generation: 1, Status: meshtype.RecordSkipped, UpdatedAt: time.Now()}
+	if err := engine.Of(m).Ledger.Decide(t.Context(), rec, 0); err != nil {
 		t.Fatal(err)
 	}
-	_, old, err := m.Record(t.Context(), "orders", rec.EventID)
+	_, old, err := engine.Of(m).Ledger.Record(t.Context(), "orders", rec.EventID)
 	if err != nil {
 		t.Fatal(err)
 	}
 	rec.Generation = 2
-	rec.Status = mesh.RecordReplaying
-	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, old); err != nil {
+	rec.Status = meshtype.RecordReplaying
+	if err := engine.Of(m).Ledger.Decide(t.Context(), rec, old); err != nil {
 		t.Fatal(err)
 	}
-	if err := meshaccess.Engine(m).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, old); err != nil {
+	if err := engine.Of(m).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, old); err != nil {
 		t.Fatal(err)
 	}
-	got, now, err := m.Record(t.Context(), "orders", rec.EventID)
-	if open, _ := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); err != nil || got == nil || got.Generation != 2 || len(open) != 1 || open[0].Generation != 2 {
+	got, now, err := engine.Of(m).Ledger.Record(t.Context(), "orders", rec.EventID)
+	if open, _ := engine.Of(m).Ledger.OpenDecisions(t.Context()); err != nil || got == nil || got.Generation != 2 || len(open) != 1 || open[0].Generation != 2 {
 		t.Fatalf("record %+v, open %+v, error %v; want a record and one open decision, both of generation 2", got, open, err)
 	}
-	if err := meshaccess.Engine(m).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, now); err != nil {
+	if err := engine.Of(m).Ledger.ForgetRecord(t.Context(), "orders", rec.EventID, now); err != nil {
 		t.Fatal(err)
 	}
-	if got, _, err := m.Record(t.Context(), "orders", rec.EventID); err != nil || got != nil {
+	if got, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", rec.EventID); err != nil || got != nil {
 		t.Errorf("record %+v, error %v; want no record", got, err)
 	}
-	if open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
+	if open, err := engine.Of(m).Ledger.OpenDecisions(t.Context()); err != nil || len(open) != 0 {
 		t.Errorf("open %+v, error %v; want no open decision", open, err)
 	}
 }
@@ -207,7 +208,7 @@ func TestNotesOutliveTheirEvents(t *testing.T) {
 		exec(t, env, `insert into mesh.inbox select 'orders', 'orders', 'order.created', $1 || i, $2, now() - $3::float8 * interval '1 s' from generate_series(1, $4::int) i`, key, event, age.Seconds(), n)
 	}
 	elsewhere := uuid.NewString()
-	data, err := json.Marshal(mesh.Record{EventID: elsewhere, Subscription: "orders", Source: uuid.NewString(), Status: mesh.RecordFailed, UpdatedAt: time.Now().Add(-10 * fixture.Week)})
+	data, err := json.Marshal(meshtype.Record{EventID: elsewhere, Subscription: "orders", Source: uuid.NewString(), Status: meshtype.RecordFailed, UpdatedAt: time.Now().Add(-10 * fixture.Week)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/testkit/promtest"
@@ -42,7 +44,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	view := mesh.NewView(operator)
+	view := engine.NewView(operator)
 	admin.Run("view", view.Run)
 	relays.Relay(outbox.RelayConfig{StreamRetention: time.Second, ClaimTimeout: time.Second, Logger: admin.Log})
 
@@ -68,7 +70,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	_, stopLate := handlers.Handle(meshtest.Unordered(late))
 	_, stopArchive := handlers.Handle(meshtest.Unordered(archive))
 	meshtest.Await(t, "the subscriptions", func() bool {
-		list, err := handled.Durables(t.Context())
+		list, err := engine.Of(handled).Registry.Durables(t.Context())
 		return err == nil && len(list) == 5
 	})
 	stopLate()
@@ -100,12 +102,12 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	stopArchive()
 
 	// An operator's work.
-	letters, _, err := operator.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+	letters, _, err := engine.Of(operator).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 	if err != nil || len(letters) != 1 {
 		t.Fatalf("%d dead letters, %v", len(letters), err)
 	}
 	meshtest.Await(t, "the view to show the failure", func() bool {
-		list, _, _, err := view.List(mesh.RecordFilter{Status: mesh.RecordFailed}, 10, "")
+		list, _, _, err := view.List(meshtype.RecordFilter{Status: meshtype.RecordFailed}, 10, "")
 		return err == nil && len(list) == 1
 	})
 	op := outbox.Operator{DB: admin.Pool, Mesh: operator}
@@ -125,20 +127,20 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	if _, err := op.Refill(t.Context(), "archive", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := operator.RenameSubscription(t.Context(), "late", "later", true); err != nil {
+	if err := engine.Of(operator).Registry.RenameSubscription(t.Context(), "late", "later", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := operator.RefilterSubscription(t.Context(), "later", []string{"late", "more"}, mesh.RefilterOptions{Force: true}); err != nil {
+	if _, err := engine.Of(operator).Registry.RefilterSubscription(t.Context(), "later", []string{"late", "more"}, meshtype.RefilterOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	if err := operator.RemoveSubscription(t.Context(), "archive", mesh.RemoveOptions{Force: true, Forget: true}); err != nil {
+	if err := engine.Of(operator).Registry.RemoveSubscription(t.Context(), "archive", meshtype.RemoveOptions{Force: true, Forget: true}); err != nil {
 		t.Fatal(err)
 	}
 	awaitRows(t, admin, "archive-on-orders", outbox.StatusSkipped, 1)
-	if _, err := handled.Blocked(t.Context(), "parcels"); err != nil {
+	if _, err := engine.Of(handled).Ledger.Blocked(t.Context(), "parcels"); err != nil {
 		t.Error(err)
 	}
-	if err := operator.DiscardDeadLetter(t.Context(), letters[0].Seq); err != nil {
+	if err := engine.Of(operator).DeadLetters.DiscardDeadLetter(t.Context(), letters[0].Seq); err != nil {
 		t.Error(err)
 	}
 
@@ -150,7 +152,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	if err := p.Ledger(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if letters, _, err := operator.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, ""); err != nil || len(letters) != 0 {
+	if letters, _, err := engine.Of(operator).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, ""); err != nil || len(letters) != 0 {
 		t.Errorf("%d dead letters are left, %v", len(letters), err)
 	}
 	for _, e := range []*meshtest.Env{admin, relays, handlers} {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -58,7 +59,7 @@ func TestRowsWaitForAnOwnerThatLags(t *testing.T) {
 // placeTap declares a tap, and leaves no handler running.
 func placeTap(t *testing.T, env *meshtest.Env, name, consumer string) {
 	t.Helper()
-	requireNoError(t, env.NewMesh().Place(t.Context(), mesh.Tap(name, fixture.PlainHandler(consumer))))
+	requireNoError(t, engine.Of(env.NewMesh()).Place(t.Context(), mesh.Tap(name, fixture.PlainHandler(consumer))))
 }
 
 func TestEventsOfAConsumerWithTapsOnlyAreSettledWithoutAMessage(t *testing.T) {

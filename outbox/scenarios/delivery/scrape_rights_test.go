@@ -6,6 +6,7 @@ import (
 	"errors"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/testkit/promtest"
@@ -24,7 +25,7 @@ func TestScrapeAsHandlerCausesNoPermissionError(t *testing.T) {
 	m, _ := roles.As(env, mesh.RoleHandler).Handle(h.On("orders"))
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed)
 	meshtest.Await(t, "the dead letter to be counted", func() bool {
-		return promtest.Gather(t, m.Collector())[`jetmesh_dead_letter_depth{subscription="orders"}`] == 1
+		return promtest.Gather(t, engine.Of(m).Collector())[`jetmesh_dead_letter_depth{subscription="orders"}`] == 1
 	})
 	roles.Settle(m.Conn())
 	if err := m.Conn().LastError(); err != nil || len(roles.Denied()) > 0 {

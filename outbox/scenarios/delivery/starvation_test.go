@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -88,7 +90,7 @@ func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 	env.AwaitCount(outbox.StatusFailed, len(failed))
 	stop()
 	placeTap(t, env, "archive", "orders")
-	if err := m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{Force: true}); err != nil {
+	if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	var s fixture.Sink

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/testkit/fixture"
 )
@@ -55,7 +56,7 @@ func TestRelayListsSubscriptionsOnlyWhenTheyChange(t *testing.T) {
 	}
 	// A durable that takes the place of another is found, too.
 	m := env.NewMesh()
-	if _, err := m.RefilterSubscription(t.Context(), "orders", []string{"orders", "mails"}, mesh.RefilterOptions{}); err != nil {
+	if _, err := engine.Of(m).Registry.RefilterSubscription(t.Context(), "orders", []string{"orders", "mails"}, meshtype.RefilterOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	var s fixture.Sink

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -231,7 +232,7 @@ func TestTapThatIsDownWhileTheStreamIsTrimmedMissesNothing(t *testing.T) {
 			}))
 			tap.Unordered = !ordered
 			m, _ := env.Handle(meshtest.Unordered(fixture.PlainHandler("orders")))
-			requireNoError(t, m.Place(t.Context(), tap))
+			requireNoError(t, engine.Of(m).Place(t.Context(), tap))
 			env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
 			for range 6 {
 				for _, w := range env.Write(large("orders", 20)...) {

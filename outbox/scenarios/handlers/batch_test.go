@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/promtest"
@@ -101,7 +102,7 @@ func TestPostponedBatchIsNotSplit(t *testing.T) {
 	})))
 	env.Relay(outbox.RelayConfig{})
 	env.Write(fixture.CountedEvents(4)...)
-	got := promtest.Await(t, m.Collector(), map[string]float64{
+	got := promtest.Await(t, engine.Of(m).Collector(), map[string]float64{
 		`jetmesh_handler_outcomes_total{event_type="order.created",outcome="uncounted",subscription="orders"}`: 4,
 	})
 	promtest.Check(t, got, map[string]float64{`jetmesh_handler_batch_size{subscription="orders"}`: 1})
@@ -195,7 +196,7 @@ func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
 		var paused, resumed atomic.Bool
 		sub := fixture.InFullBatches(2, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, _ mesh.Batch[int]) error {
 			if !paused.Swap(true) {
-				_, err := m.Load().PauseSubscription(ctx, "orders", time.Now().Add(time.Hour))
+				_, err := engine.Of(m.Load()).Registry.PauseSubscription(ctx, "orders", time.Now().Add(time.Hour), "")
 				time.Sleep(2 * time.Second) // a pause reaches a process within 1.5 s of its last check
 				return errors.Join(err, errors.New("no"))
 			}
@@ -208,11 +209,11 @@ func TestPauseHoldsTheHalvesOfASplitBatch(t *testing.T) {
 		m.Store(running)
 		env.Relay(outbox.RelayConfig{})
 		written := env.Write(fixture.CountedEvents(2)...)
-		promtest.Await(t, running.Collector(), map[string]float64{
+		promtest.Await(t, engine.Of(running).Collector(), map[string]float64{
 			`jetmesh_handler_batch_splits_total{subscription="orders"}`: 1, `jetmesh_handlers_running{subscription="orders"}`: 0,
 		})
 		resumed.Store(true)
-		if _, err := running.ResumeSubscription(t.Context(), "orders"); err != nil {
+		if _, err := engine.Of(running).Registry.ResumeSubscription(t.Context(), "orders"); err != nil {
 			t.Fatal(err)
 		}
 		fixture.AwaitOnlyFailure(t, env, written, -1, "")

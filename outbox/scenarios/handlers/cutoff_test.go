@@ -14,8 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -49,7 +49,7 @@ func TestOrderedEventsWaitWhilePostgresIsDownForAll(t *testing.T) {
 		p.second.set(refusing)
 		written := p.writeAggregates(10)
 		time.Sleep(time.Minute)
-		processes, err := meshaccess.Engine(p.NewMesh()).Registry.Processes(t.Context())
+		processes, err := engine.Of(p.NewMesh()).Registry.Processes(t.Context())
 		requireNoError(t, err)
 		if !slices.ContainsFunc(processes, func(p roster.Process) bool { return len(p.Starved) == 1 && p.Starved[0].Outage != "" }) {
 			t.Errorf("no process reports the outage: %+v", processes)

@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -56,9 +58,9 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 			m, _ := env.Handle(h.On("orders"))
 			id := env.Write(meshtest.Event("orders"))[0].Row.ID
 			env.AwaitStatus(id, outbox.StatusFailed)
-			letters := func() []mesh.DeadLetter {
+			letters := func() []meshtype.DeadLetter {
 				t.Helper()
-				list, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+				list, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -104,9 +106,9 @@ func TestDeadLetterOfAnErasedEventIsNotReplayed(t *testing.T) {
 	m, _ := env.Handle(h.On("orders"))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
-	var letters []mesh.DeadLetter
+	var letters []meshtype.DeadLetter
 	meshtest.Await(t, "the dead letter", func() bool {
-		letters, _, _ = m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+		letters, _, _ = engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 		return len(letters) == 1
 	})
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set payload = '', content_type = $1`, mesh.ErasedContentType); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
@@ -65,7 +65,7 @@ func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
 			t.Helper()
 			log, m, stop := handleLogged(env, subs...)
 			defer stop()
-			requireNoError(t, m.WaitStarted(t.Context()))
+			requireNoError(t, engine.Of(m).WaitStarted(t.Context()))
 			var processes []roster.Process
 			meshtest.Await(t, "the process", func() bool {
 				processes, _ = upkeep.Processes(t.Context(), m)
@@ -73,7 +73,7 @@ func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
 			})
 			var got []string
 			for _, s := range processes[0].Subscriptions {
-				state, err := m.Subscription(t.Context(), s.Name)
+				state, err := engine.Of(m).Registry.Subscription(t.Context(), s.Name)
 				requireNoError(t, err)
 				got = append(got, strings.TrimSpace(fmt.Sprintf("%s %gs %gh %d/%d %s", s.Name, s.Timeout.Seconds(), s.RetryFor.Hours(), s.Concurrency, s.SharedConnections, state.Durable.FairBy)))
 			}
@@ -93,7 +93,7 @@ func TestDefaultsFillOnlyZeroSettings(t *testing.T) {
 		check(false, "a 30s 23h 16/0", subscriberOn(struct{ outbox.Beginner }{pool}, "a", returnAtOnce))
 
 		env.Mesh.Defaults.Tenant = "tenant"
-		builtIn := meshaccess.Private.BuiltIn
+		builtIn := engine.BuiltIn
 		check(false, "a 30s 23h 2/3 tenant, b 30s 23h 2/3 tenant, flow 90s 23h 2/3, hook 600s 0h 16/0, tap 30s 23h 2/3 tenant",
 			on("a"), batchSubscriberOn(pool, "b", returnAtOnce), builtIn(on("flow")), builtIn(plain("hook")), mesh.Tap("tap", on("a")))
 

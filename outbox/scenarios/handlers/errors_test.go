@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -68,7 +69,7 @@ func TestErrorIsCleanedBeforeAnythingSeesIt(t *testing.T) {
 		e.AggregateID = aggregate
 		id := env.Write(e)[0].Row.ID
 		row, attempts := awaitExhaustion(t, env, id, 0)
-		inNATS, _, err := m.Record(t.Context(), "orders", id)
+		inNATS, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
 		fixture.RequireNoError(t, err)
 		for place, text := range map[string]string{
 			"the row": row.ErrorMessage, "the attempts": fmt.Sprint(attempts), "the record": inNATS.ErrorMessage,

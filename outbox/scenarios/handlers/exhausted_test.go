@@ -17,8 +17,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -127,14 +127,14 @@ func crashFunction(t *testing.T, kills int, wantLog string) {
 	env.Relay(outbox.RelayConfig{})
 	m := env.NewMesh()
 	leaveStarts := func(ctx context.Context, id string, starts int) error {
-		l := meshaccess.Engine(m).Ledger
+		l := engine.Of(m).Ledger
 		rec, revision, err := l.Record(ctx, "orders", id)
 		if err != nil {
 			return err
 		}
 		rec.Starts = starts
 		_, err = l.Store(ctx, rec, revision)
-		return errors.Join(err, mesh.Postpone(0, sibling.ErrOutage)) // the message comes back without a result
+		return errors.Join(err, mesh.Postpone(0, invoke.ErrOutage)) // the message comes back without a result
 	}
 	var crashed atomic.Bool
 	sub := outbox.Handle(outbox.New(env.Pool), anyOrder, func(ctx context.Context, _ pgx.Tx, d rawDelivery) error {
@@ -206,7 +206,7 @@ func TestOnlyAReplayRunsTheHandlerAfterOnExhausted(t *testing.T) {
 			requireFate(t, env, id, "failed failed")
 
 			broken.Store(false)
-			ledger := meshaccess.Engine(m).Ledger
+			ledger := engine.Of(m).Ledger
 			_, revision, err := ledger.Record(t.Context(), "orders", id)
 			fixture.RequireNoError(t, errors.Join(err, ledger.ForgetRecord(t.Context(), "orders", id, revision)))
 			row.Event.Generation = 2
@@ -384,7 +384,7 @@ func TestFailingOnExhaustedIsRetriedForAnHourAndShowsBothErrors(t *testing.T) {
 		return hasBoth(row) && row.RetryCount > 2 && row.NextRetryAt != nil
 	})
 	meshtest.Await(t, "the first failure to be an hour old", func() bool {
-		l := meshaccess.Engine(m).Ledger
+		l := engine.Of(m).Ledger
 		rec, revision, err := l.Record(t.Context(), "orders", id)
 		fixture.RequireNoError(t, err)
 		rec.OnExhausted.Since = rec.OnExhausted.Since.Add(-time.Hour)
@@ -414,7 +414,7 @@ func TestProcessWithoutOnExhaustedWaitsEvenIfTheFunctionHasFailedForLong(t *test
 	}
 	awaitFailure("the mail is down")
 	stop()
-	l := meshaccess.Engine(m).Ledger
+	l := engine.Of(m).Ledger
 	rec, revision, err := l.Record(t.Context(), "orders", id)
 	fixture.RequireNoError(t, err)
 	rec.OnExhausted.Since = rec.OnExhausted.Since.Add(-30 * time.Minute)
@@ -481,7 +481,7 @@ func TestOnExhaustedIsRefusedWhereItCannotWork(t *testing.T) {
 		"is set twice":           mesh.OnExhausted(mesh.OnExhausted(fixture.PlainHandler("orders"), plain), plain),
 		"needs a handler":        mesh.OnExhausted(mesh.Subscription{Name: "orders"}, plain),
 	} {
-		if err := meshaccess.Private.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
+		if err := engine.Check([]mesh.Subscription{sub}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

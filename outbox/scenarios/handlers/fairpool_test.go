@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -114,11 +116,11 @@ func TestSubscriberWhoseSlotsThePoolHasSetNamesItselfAsTheHolder(t *testing.T) {
 		writeToEach(env, 300, "a")
 		time.Sleep(90 * time.Second)
 		m := env.NewMesh()
-		sub, err := m.Subscription(t.Context(), "a")
+		sub, err := engine.Of(m).Registry.Subscription(t.Context(), "a")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !subhealth.Read(t.Context(), subhealth.Sources{Mesh: m}, []mesh.SubscriptionState{sub}).WaitsForConnections("a") {
+		if !subhealth.Read(t.Context(), subhealth.Sources{Mesh: m}, []meshtype.SubscriptionState{sub}).WaitsForConnections("a") {
 			t.Error("the operator is advised to raise Concurrency, although the pool is the limit")
 		}
 	})

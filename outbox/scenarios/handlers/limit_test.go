@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -79,7 +80,7 @@ func TestLimitOfRateOutlivesItsProcess(t *testing.T) {
 	stop()
 	e.Handle(s)
 	meshtest.Await(t, "the next process to be refused both events", func() bool {
-		state, _, _, _ := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Get(t.Context(), "limit.partner")
+		state, _, _, _ := engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Get(t.Context(), "limit.partner")
 		return strings.Contains(string(state), `"running":0,"waiting":2`)
 	})
 	if n := calls.Load(); n != 1 {
@@ -127,7 +128,7 @@ func limitChildMain() {
 		panic(err)
 	}
 	m.Handle(oneSlot(func() { fmt.Println("running"); select {} }))
-	go func() { panic(m.Run(context.Background())) }()
+	go func() { panic(engine.Of(m).Run(context.Background())) }()
 	io.Copy(io.Discard, os.Stdin)
 	os.Exit(1)
 }
@@ -199,7 +200,7 @@ func TestLimitWaitsForOtherProcessesAfterAnOutage(t *testing.T) {
 	}
 	t.Cleanup(returning.Close)
 	m, _ := meshtest.On(t, e.Pool, returning).Handle(limitedTo(mesh.Limit{Concurrency: 1}, func() {}))
-	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
+	bucket := engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
 	if _, err := bucket.Put(t.Context(), "limit.partner", []byte(`{"queue":[{"id":"silent","running":1,"seen":"2020-01-01T00:00:00Z"}]}`), 0, 0); err != nil {
 		t.Fatal(err)
 	}

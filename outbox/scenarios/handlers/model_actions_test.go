@@ -13,8 +13,9 @@ import (
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -119,15 +120,15 @@ func (h *history) again() {
 func (h *history) hurry(e *modelEvent) {
 	ctx := context.Background()
 	h.await(func() string {
-		rec, revision, err := h.m.Record(ctx, h.consumer, e.id)
+		rec, revision, err := engine.Of(h.m).Ledger.Record(ctx, h.consumer, e.id)
 		if err != nil {
 			return err.Error()
 		}
-		if rec == nil || rec.Status != mesh.RecordFailed || !rec.NextRetryAt.After(time.Now()) {
+		if rec == nil || rec.Status != meshtype.RecordFailed || !rec.NextRetryAt.After(time.Now()) {
 			return ""
 		}
 		rec.NextRetryAt = time.Now()
-		if err := meshaccess.Engine(h.m).Ledger.Decide(ctx, rec, revision); err != nil {
+		if err := engine.Of(h.m).Ledger.Decide(ctx, rec, revision); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -255,23 +256,23 @@ func (h *history) crash() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	rec, revision, err := h.m.Record(ctx, h.consumer, e.id)
+	rec, revision, err := engine.Of(h.m).Ledger.Record(ctx, h.consumer, e.id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	if rec == nil {
-		rec = &mesh.Record{EventID: e.id, Subscription: h.consumer, Source: h.source, Consumer: h.consumer, EventType: row.Type, MaxRetries: e.max}
+		rec = &meshtype.Record{EventID: e.id, Subscription: h.consumer, Source: h.source, Consumer: h.consumer, EventType: row.Type, MaxRetries: e.max}
 	}
 	rec.Generation = row.Generation + 1
 	rec.Exhausted = false
 	rec.NextRetryAt = time.Time{}
 	rec.Starts = 0
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
-	rec.Status = map[string]string{"replay": mesh.RecordReplaying, "skip": mesh.RecordSkipped, "dispatch": mesh.RecordDispatched}[task.op]
+	rec.Status = map[string]string{"replay": meshtype.RecordReplaying, "skip": meshtype.RecordSkipped, "dispatch": meshtype.RecordDispatched}[task.op]
 	if task.reset {
 		rec.RetriesBefore = rec.RetryCount
 	}
-	if err := meshaccess.Engine(h.m).Ledger.Decide(ctx, rec, revision); err != nil {
+	if err := engine.Of(h.m).Ledger.Decide(ctx, rec, revision); err != nil {
 		h.t.Fatal(err)
 	}
 	tasks, told := []modelTask{task}, []string{"ok"}

@@ -17,6 +17,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"pgregory.net/rapid"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -106,7 +108,7 @@ func (h *history) startMesh() {
 	m.Handle(sub)
 	nc := h.runnerNC
 	stop := h.env.Run("mesh", func(ctx context.Context) error {
-		if err := m.Run(ctx); err != nil && !nc.IsClosed() { // killed while it started
+		if err := engine.Of(m).Run(ctx); err != nil && !nc.IsClosed() { // killed while it started
 			return err
 		}
 		return nil
@@ -204,7 +206,7 @@ func (h *history) checkLog() {
 func (h *history) checkRecords() {
 	h.t.Helper()
 	for _, e := range h.events {
-		rec, _, err := h.m.Record(context.Background(), h.consumer, e.id)
+		rec, _, err := engine.Of(h.m).Ledger.Record(context.Background(), h.consumer, e.id)
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -212,7 +214,7 @@ func (h *history) checkRecords() {
 		if err != nil {
 			h.t.Fatal(err)
 		}
-		status := map[string]string{outbox.StatusPending: mesh.RecordReplaying, outbox.StatusDispatching: mesh.RecordReplaying}[row.Status]
+		status := map[string]string{outbox.StatusPending: meshtype.RecordReplaying, outbox.StatusDispatching: meshtype.RecordReplaying}[row.Status]
 		if status == "" {
 			status = row.Status
 		}
@@ -220,10 +222,10 @@ func (h *history) checkRecords() {
 		case rec == nil && row.Generation == 0 && row.RetryCount == 0:
 		case rec == nil:
 			h.t.Fatalf("event %s has no record: %+v", e.id, row)
-		case rec.Status == mesh.RecordStarted && row.Generation == 0 && row.RetryCount == 0:
-		case rec.Starts > 0 && (rec.Status == mesh.RecordDispatched || rec.Status == mesh.RecordSkipped):
+		case rec.Status == meshtype.RecordStarted && row.Generation == 0 && row.RetryCount == 0:
+		case rec.Starts > 0 && (rec.Status == meshtype.RecordDispatched || rec.Status == meshtype.RecordSkipped):
 			h.t.Fatalf("event %s: nothing runs, but starts are counted: %+v", e.id, rec)
-		case rec.Status == mesh.RecordDispatched && row.Status == outbox.StatusDispatched && rec.Generation > row.Generation && rec.RetryCount == row.RetryCount:
+		case rec.Status == meshtype.RecordDispatched && row.Status == outbox.StatusDispatched && rec.Generation > row.Generation && rec.RetryCount == row.RetryCount:
 			// An operator came too late; the generation that was raised for that stays.
 		case rec.Generation != row.Generation || rec.RetryCount != row.RetryCount || rec.Status != status:
 			h.t.Fatalf("event %s: record %+v, row %s, generation %d, retryCount %d", e.id, rec, row.Status, row.Generation, row.RetryCount)

@@ -14,7 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -186,7 +187,7 @@ func TestOverlappingBatchesDoNotDeadlock(t *testing.T) {
 	gate.Rollback(t.Context())
 	fixture.AwaitAcked(t, env, "orders", 8)
 	requireEffects(t, env, "0 1 2 3")
-	promtest.Await(t, m.Collector(), map[string]float64{`jetmesh_handler_batch_splits_total{subscription="orders"}`: 0})
+	promtest.Await(t, engine.Of(m).Collector(), map[string]float64{`jetmesh_handler_batch_splits_total{subscription="orders"}`: 0})
 }
 
 func TestBatchNeedsOnlyTheGrantsOfOnce(t *testing.T) {
@@ -223,7 +224,7 @@ func TestBatchCancelledAtShutdownIsHandedBackUnsplit(t *testing.T) {
 	env.Write(fixture.CountedEvents(2)...)
 	meshtest.Await(t, "the handler to run", running.Load)
 	stop()
-	promtest.Await(t, m.Collector(), map[string]float64{
+	promtest.Await(t, engine.Of(m).Collector(), map[string]float64{
 		`jetmesh_handler_outcomes_total{event_type="*",outcome="uncounted",subscription="orders"}`: 2,
 		`jetmesh_handler_batch_splits_total{subscription="orders"}`:                                0,
 	})
@@ -236,7 +237,7 @@ type refusingDB struct {
 }
 
 func (db refusingDB) Begin(ctx context.Context) (pgx.Tx, error) {
-	if !sibling.WantsOwnTransaction(ctx) { // unlike that of the mark
+	if !handlerdb.WantsOwnTransaction(ctx) { // unlike that of the mark
 		db.begins.Add(1)
 	}
 	panic("the wrapper is broken") // after an error, the batch would wait for its database

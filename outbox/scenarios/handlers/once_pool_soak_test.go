@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -37,7 +37,7 @@ type silentOnce struct {
 }
 
 func (p *silentOnce) Begin(ctx context.Context) (pgx.Tx, error) {
-	if sibling.WantsOwnTransaction(ctx) { // that of the mark
+	if handlerdb.WantsOwnTransaction(ctx) { // that of the mark
 		return p.Pool.Begin(ctx)
 	}
 	if !p.met.Swap(true) {

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -174,7 +175,7 @@ func TestOnceRefusesANilPool(t *testing.T) {
 		}
 		m.Handle(outbox.Handle(outbox.New(db), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		err = m.Run(ctx)
+		err = engine.Of(m).Run(ctx)
 		cancel()
 		if field, ok := errors.AsType[*mesh.FieldError](err); !ok || field.Field != "db" {
 			t.Errorf("Run with a nil %T returned %v", db, err)
@@ -341,7 +342,7 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 					info, err := fixture.RelayJetStream(t, env.NC).ConsumerInfo("MESH_EVENTS", "own_orders")
 					return err == nil && (info.NumAckPending == 3 || ordered && info.NumAckPending == 1)
 				})
-				if _, err := m.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour)); err != nil {
+				if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "orders", time.Now().Add(time.Hour), ""); err != nil {
 					t.Fatal(err)
 				}
 				paused.Store(true)
@@ -350,7 +351,7 @@ func TestPauseHoldsAnEventThatWaitsForAConnection(t *testing.T) {
 				_, release = takeConn(t, pool) // after those that waited
 				paused.Store(false)
 				release()
-				if _, err := m.ResumeSubscription(t.Context(), "orders"); err != nil {
+				if _, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "orders"); err != nil {
 					t.Fatal(err)
 				}
 				requireFirstAttempts(t, env, 3)

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -105,7 +106,7 @@ func TestRefusalOfAProxyCostsNoAttempt(t *testing.T) {
 		)
 	}
 	m, _ := env.Handle(subs...)
-	fixture.RequireNoError(t, m.WaitStarted(env.Context()))
+	fixture.RequireNoError(t, engine.Of(m).WaitStarted(env.Context()))
 	env.Relay(outbox.RelayConfig{})
 	for consumer := range proxies {
 		env.Write(meshtest.Event(consumer))

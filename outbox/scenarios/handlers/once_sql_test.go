@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
 	"jetmesh/internal/testkit/meshtest"
@@ -96,7 +97,7 @@ func TestOnceSQLRunThatMeetsAnotherCostsNoAttempt(t *testing.T) {
 		fixture.AwaitBlocked(t, env, `mesh".inbox`)
 		close(end)
 		fixture.AwaitAcked(t, env, "orders", 2)
-		if rec, _, err := m.Record(t.Context(), "orders", w.ID); err != nil || rec != nil || fixture.EffectsOf(t, env, w.ID) != 1 {
+		if rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", w.ID); err != nil || rec != nil || fixture.EffectsOf(t, env, w.ID) != 1 {
 			t.Errorf("%d effects, record %+v, error %v; want 1 effect and no failure", fixture.EffectsOf(t, env, w.ID), rec, err)
 		}
 	})

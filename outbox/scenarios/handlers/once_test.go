@@ -18,6 +18,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -85,7 +87,7 @@ func TestTwoRunsAtOnceHaveOneEffect(t *testing.T) {
 			close(end)
 			row := env.AwaitStatus(w.ID, outbox.StatusDispatched)
 			fixture.AwaitAcked(t, env, "orders", 2)
-			if rec, _, err := m.Record(t.Context(), "orders", w.ID); c.first == nil && (err != nil || rec != nil || row.RetryCount != 0) {
+			if rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", w.ID); c.first == nil && (err != nil || rec != nil || row.RetryCount != 0) {
 				t.Errorf("a run that found the note failed: row %+v, record %+v, error %v", row, rec, err)
 			}
 			if n := fixture.EffectsOf(t, env, w.ID); n != 1 || runs.Load() != c.runs || fixture.InboxNotes(t, env) != 1 {
@@ -268,7 +270,7 @@ func TestNotesBelongToASubscriptionByName(t *testing.T) {
 		{"old", "new", false, 2},
 		{"new", "newer", true, 2},
 	} {
-		if err := m.RemoveSubscription(t.Context(), c.before, mesh.RemoveOptions{Forget: true}); err != nil {
+		if err := engine.Of(m).Registry.RemoveSubscription(t.Context(), c.before, meshtype.RemoveOptions{Forget: true}); err != nil {
 			t.Fatal(err)
 		}
 		if c.carry {
@@ -312,7 +314,7 @@ func onceChildMain() {
 		m.Handle(impatient(outbox.Handle(outbox.New(fixture.FlakyPool{Pool: pool, Committed: func() error {
 			return syscall.Kill(os.Getpid(), syscall.SIGKILL)
 		}}), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)))
-		return m.Run(context.Background())
+		return engine.Of(m).Run(context.Background())
 	}()
 	fmt.Fprintln(os.Stderr, err)
 	os.Exit(1)
@@ -426,7 +428,7 @@ func TestWrongSettingsOfOnceAreReportedAtStart(t *testing.T) {
 	ok := func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }
 	m.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), nil), outbox.Handle(outbox.New(env.Pool), mesh.Route[int]{Consumer: "bills", Type: "bill.due"}, nil),
 		outbox.Handle(outbox.New(nil), mesh.RawRoute("mails", "x"), ok), outbox.Handle(outbox.New(env.Pool).WithSchema("No"), mesh.RawRoute("jobs", "x"), ok), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("a b", "x"), ok))
-	err = m.Run(t.Context())
+	err = engine.Of(m).Run(t.Context())
 	for _, want := range []string{"handler for orders", "handler for bills", "db of the handler", `schema must be`, "consumer must be"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v lacks %q", err, want)

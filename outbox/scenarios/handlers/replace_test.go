@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -47,7 +48,7 @@ func TestAnEventIsReplacedOnce(t *testing.T) {
 		if _, err := op.Replace(t.Context(), original.ID, refused, outbox.Action{}); !outbox.Refused(err) {
 			t.Fatalf("Replace with %+v: %v; want a refusal", refused, err)
 		}
-		if row, _, rec, err := op.Get(t.Context(), original.ID); err != nil || row.Status != outbox.StatusFailed || rec.Status != mesh.RecordFailed {
+		if row, _, rec, err := op.Get(t.Context(), original.ID); err != nil || row.Status != outbox.StatusFailed || rec.Status != meshtype.RecordFailed {
 			t.Fatalf("a refused edit left the original %s: %v", row.Status, err)
 		}
 	}
@@ -107,9 +108,9 @@ func TestReplaceIsCompletedAfterALostCommit(t *testing.T) {
 func TestTheDeadLetterOfAReplacedEventIsNotReplayed(t *testing.T) {
 	t.Parallel()
 	env, op, original := exhaustedPayout(t)
-	var letters []mesh.DeadLetter
+	var letters []meshtype.DeadLetter
 	meshtest.Await(t, "the dead letter", func() bool {
-		letters, _, _ = op.Mesh.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+		letters, _, _ = engine.Of(op.Mesh).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 1, "")
 		return len(letters) == 1
 	})
 	if _, err := op.Replace(t.Context(), original.ID, corrected, outbox.Action{}); err != nil {
@@ -146,16 +147,16 @@ func TestAnEventWhoseReplacementWasLostIsExhausted(t *testing.T) {
 			t.Parallel()
 			env, op, original := exhaustedPayout(t)
 			// What a lost commit leaves: the skip in NATS, old enough for the relay.
-			rec, revision, err := op.Mesh.Record(t.Context(), "payouts", original.ID)
+			rec, revision, err := engine.Of(op.Mesh).Ledger.Record(t.Context(), "payouts", original.ID)
 			if err != nil {
 				t.Fatal(err)
 			}
 			rec.Generation++
-			rec.Status = mesh.RecordSkipped
+			rec.Status = meshtype.RecordSkipped
 			rec.Exhausted = false
 			rec.DecisionID = outbox.OpReplace
 			rec.UpdatedAt = rec.UpdatedAt.Add(-time.Minute)
-			if err := meshaccess.Engine(op.Mesh).Ledger.Decide(t.Context(), rec, revision); err != nil {
+			if err := engine.Of(op.Mesh).Ledger.Decide(t.Context(), rec, revision); err != nil {
 				t.Fatal(err)
 			}
 			var row outbox.Row

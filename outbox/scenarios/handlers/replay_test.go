@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -38,8 +39,8 @@ func TestFailedEventIsReplayedAndItsTrailIsKept(t *testing.T) {
 	if row.RetryCount != 1 || row.Generation != 1 || row.ErrorCode != "" || len(attempts) != 1 || h.Deliveries(id) != 2 {
 		t.Errorf("row %+v, attempts %+v, %d deliveries; want RetryCount 1, generation 1, no error, 1 attempt, 2 deliveries", row, attempts, h.Deliveries(id))
 	}
-	rec, _, err := m.Record(t.Context(), "orders", id)
-	if err != nil || rec == nil || rec.Status != mesh.RecordDispatched || rec.RetryCount != 1 || rec.DecidedBy != "ada" || len(rec.Attempts) != 2 {
+	rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
+	if err != nil || rec == nil || rec.Status != meshtype.RecordDispatched || rec.RetryCount != 1 || rec.DecidedBy != "ada" || len(rec.Attempts) != 2 {
 		t.Errorf("record %+v, %v; want dispatched, RetryCount 1, decided by ada, 2 attempts", rec, err)
 	}
 }
@@ -78,7 +79,7 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 	if row := failedAgain(true); row.RetryCount != 3 || row.NextRetryAt != nil {
 		t.Errorf("a fresh budget: %+v; want RetryCount 3 and no retry planned", row)
 	}
-	dead, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{Consumer: "orders"}, 50, "")
+	dead, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{Consumer: "orders"}, 50, "")
 	if err != nil || len(dead) != 3 || dead[0].ID != id || dead[0].Generation != 2 || dead[2].Generation != 0 || dead[0].RetryCount != 3 {
 		t.Errorf("dead letters %+v, %v; want 3 of the event, from generation 2 (RetryCount 3) down to 0", dead, err)
 	}
@@ -291,16 +292,16 @@ func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
-	rec, revision, err := m.Record(t.Context(), "orders", id)
+	rec, revision, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
 	if err != nil || rec == nil {
 		t.Fatalf("record %+v, error %v; want a record", rec, err)
 	}
 	h.Set(nil)
 	rec.Generation++
-	rec.Status = mesh.RecordReplaying
+	rec.Status = meshtype.RecordReplaying
 	rec.Exhausted = false
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
-	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
+	if err := engine.Of(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

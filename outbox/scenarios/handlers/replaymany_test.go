@@ -14,8 +14,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -113,13 +114,13 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 			t.Fatalf("event %s was handled %d times", target.ID, h.Deliveries(target.ID))
 		}
 	}
-	rec, _, err := m.Record(t.Context(), "orders", targets[0].ID)
-	if err != nil || rec == nil || rec.Status != mesh.RecordDispatched || rec.DecidedBy != "ada" || rec.Reason != "it is back" || rec.DecisionID != "job-1" {
+	rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", targets[0].ID)
+	if err != nil || rec == nil || rec.Status != meshtype.RecordDispatched || rec.DecidedBy != "ada" || rec.Reason != "it is back" || rec.DecisionID != "job-1" {
 		t.Errorf("record %+v, %v; want dispatched, with the action's By, Reason and ID", rec, err)
 	}
 	// Nothing of an older generation can come: nobody has to remember these. What a repeated call left open, the relay closes.
 	meshtest.Await(t, "only the two single decisions to be open", func() bool {
-		open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
+		open, err := engine.Of(m).Ledger.OpenDecisions(t.Context())
 		return err == nil && len(open) == 2
 	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
@@ -207,17 +208,17 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 			stopRelay()
 			var list []ledger.Recorded
 			for _, target := range targets {
-				rec, revision, err := m.Record(t.Context(), "orders", target.ID)
+				rec, revision, err := engine.Of(m).Ledger.Record(t.Context(), "orders", target.ID)
 				if err != nil {
 					t.Fatal(err)
 				}
 				rec.Generation = 1
-				rec.Status = mesh.RecordReplaying
+				rec.Status = meshtype.RecordReplaying
 				rec.DecisionID = "job-1"
 				rec.Exhausted = false
 				list = append(list, ledger.Recorded{Record: rec, Revision: revision})
 			}
-			if _, errs := meshaccess.Engine(m).Ledger.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
+			if _, errs := engine.Of(m).Ledger.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
 				t.Fatal(errs)
 			}
 			if repeated {
@@ -236,7 +237,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				}
 			}
 			meshtest.Await(t, "the decisions to be closed", func() bool {
-				open, err := meshaccess.Engine(m).Ledger.OpenDecisions(t.Context())
+				open, err := engine.Of(m).Ledger.OpenDecisions(t.Context())
 				return err == nil && len(open) == 0
 			})
 		})
@@ -338,12 +339,12 @@ func TestUnreadableRecordFailsItsEventAlone(t *testing.T) {
 		}
 	}
 	for i, r := range op.ReplayMany(t.Context(), targets, outbox.Action{}) {
-		if broken[targets[i].ID] != errors.Is(r.Err, mesh.ErrUnreadable) || !broken[targets[i].ID] && r.Err != nil {
+		if broken[targets[i].ID] != errors.Is(r.Err, meshtype.ErrUnreadable) || !broken[targets[i].ID] && r.Err != nil {
 			t.Errorf("event %d: %v", i, r.Err)
 		}
 	}
 	env.AwaitCount(outbox.StatusDispatched, len(targets)-len(broken))
-	if _, err := op.Replay(t.Context(), targets[3].ID, outbox.Action{}); !errors.Is(err, mesh.ErrUnreadable) {
+	if _, err := op.Replay(t.Context(), targets[3].ID, outbox.Action{}); !errors.Is(err, meshtype.ErrUnreadable) {
 		t.Errorf("alone: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -29,7 +30,7 @@ func TestSoakRetryForOfManyEventsLeavesRoomForOthers(t *testing.T) {
 	const events = 100_000
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	_, env.NC = natstest.Start(t)
-	fixture.RequireNoError(t, env.NewMesh().ApplyTopology(env.Context(), mesh.Topology{MaxBytes: 1 << 30, MaxDeadBytes: 64 << 20, MaxLedger: 512 << 20}))
+	fixture.RequireNoError(t, engine.Of(env.NewMesh()).Topology.ApplyTopology(env.Context(), mesh.Topology{MaxBytes: 1 << 30, MaxDeadBytes: 64 << 20, MaxLedger: 512 << 20}))
 	var calls atomic.Int64
 	var up atomic.Bool
 	labels := mesh.Handle(mesh.RawRoute("labels", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {

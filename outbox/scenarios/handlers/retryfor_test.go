@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -73,7 +74,7 @@ func (p *partner) subscriptions(env *meshtest.Env) []mesh.Subscription {
 
 func healthByName(t *testing.T, env *meshtest.Env, m *mesh.Mesh) map[string]subhealth.Health {
 	t.Helper()
-	subs, err := m.Subscriptions(env.Context())
+	subs, err := engine.Of(m).Registry.Subscriptions(env.Context())
 	fixture.RequireNoError(t, err)
 	return subhealth.Read(env.Context(), subhealth.Sources{Mesh: m, DB: env.Pool, Schema: outbox.DefaultSchema}, subs).All(subs)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -29,7 +30,7 @@ func TestHandlerListsManyProcessesWithoutAViolation(t *testing.T) {
 		t.Fatal(err)
 	}
 	const n = 60
-	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
+	bucket := engine.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
 	for i := range n {
 		process := fmt.Appendf(nil, `{"instance":"p%d","seenAt":%q}`, i, time.Now().Format(time.RFC3339))
 		if _, err := bucket.Put(t.Context(), fmt.Sprint(string(floors.Process), i), process, 0, 0); err != nil {
@@ -76,7 +77,7 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 	owner := fixture.QuickRetries(mesh.Handle(mesh.Route[struct{}]{Consumer: "orders", Type: "order.created"}, failTwice))
 	owner.MaxAttempts = 2
 	m, _ := env.Handle(owner, mesh.Tap("search", owner))
-	meshtest.Await(t, "the durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == 2 })
+	meshtest.Await(t, "the durables", func() bool { list, _ := engine.Of(m).Registry.Durables(t.Context()); return len(list) == 2 })
 	env.Relay(outbox.RelayConfig{})
 	failing := meshtest.Event("orders")
 	failing.AggregateID = "bad"
@@ -88,7 +89,7 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 	}
 	op := fixture.Operator(env, m)
 	for seq := uint64(1); seq <= 2; seq++ { // the owner's and the tap's
-		meshtest.Await(t, "a dead letter", func() bool { _, err := m.DeadLetter(t.Context(), seq); return err == nil })
+		meshtest.Await(t, "a dead letter", func() bool { _, err := engine.Of(m).DeadLetters.DeadLetter(t.Context(), seq); return err == nil })
 		if _, err := op.ReplayDead(t.Context(), seq, outbox.Action{}); err != nil {
 			t.Fatal(err)
 		}

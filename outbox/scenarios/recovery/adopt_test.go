@@ -11,7 +11,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -22,7 +23,7 @@ import (
 // waiting are the outcomes that wait to be read under a source id.
 func waiting(t *testing.T, m *mesh.Mesh, source string) int {
 	t.Helper()
-	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(t.Context())
+	readers, err := engine.Of(m).Registry.OutcomeReaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +113,7 @@ func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 			if _, err := op.Skip(t.Context(), failed, outbox.Action{}); err != nil {
 				t.Fatal(err)
 			}
-			if fixture.Records(t, m)["orders."+failed] != mesh.RecordSkipped || !fixture.DeadIDs(t, m)["orders."+failed] {
+			if fixture.Records(t, m)["orders."+failed] != meshtype.RecordSkipped || !fixture.DeadIDs(t, m)["orders."+failed] {
 				t.Fatalf("records %v, dead letters %v", fixture.Records(t, m), fixture.DeadIDs(t, m))
 			}
 			p := fixture.Purger(t, env, time.Millisecond, fixture.Week)

@@ -14,9 +14,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -63,7 +64,7 @@ func (s *twoServices) startOn(env *meshtest.Env, subs ...mesh.Subscription) (log
 	log = new(logtest.Log)
 	service.Log = zerolog.New(log)
 	m, stop := service.Handle(subs...)
-	requireNoError(s.t, m.WaitStarted(s.t.Context()))
+	requireNoError(s.t, engine.Of(m).WaitStarted(s.t.Context()))
 	return log, stop
 }
 
@@ -243,7 +244,7 @@ func TestRemovedSubscriberMayStartOnAnotherDatabase(t *testing.T) {
 		stop()
 		stopOther()
 		time.Sleep(time.Minute)
-		requireNoError(s.t, s.shop.NewMesh().RemoveSubscription(s.t.Context(), "billing", mesh.RemoveOptions{}))
+		requireNoError(s.t, engine.Of(s.shop.NewMesh()).Registry.RemoveSubscription(s.t.Context(), "billing", meshtype.RemoveOptions{}))
 		s.startOn(other)
 		s.expectAllIn(other)
 	})
@@ -297,7 +298,7 @@ func TestDatabasesFromBeforeTheBindingGoOnUntilAnOperatorChooses(t *testing.T) {
 				stops[1]()
 				if evidence == "notes" {
 					id := scan[string](s.t, other, `select id::text from mesh.mark`)
-					requireNoError(s.t, meshaccess.Engine(other.NewMesh()).Registry.Checkpoints.Delete(s.t.Context(), floors.Mark.Key(id)))
+					requireNoError(s.t, engine.Of(other.NewMesh()).Registry.Checkpoints.Delete(s.t.Context(), floors.Mark.Key(id)))
 				}
 
 				s.startOn(s.billing)

@@ -8,10 +8,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -19,8 +20,8 @@ import (
 
 // storeAsCopy turns an exhausted clash into the other stored form: its event is settled, and an exhausted copy with an id
 // of its own stands for it.
-func (s *twoServices) storeAsCopy(op outbox.Operator, exhausted mesh.DeadLetter, lostID string) {
-	ctx, engine := s.t.Context(), meshaccess.Engine(op.Mesh)
+func (s *twoServices) storeAsCopy(op outbox.Operator, exhausted meshtype.DeadLetter, lostID string) {
+	ctx, engine := s.t.Context(), engine.Of(op.Mesh)
 	kept := exhausted.Event
 	_, err := op.Skip(ctx, kept.ID, outbox.Action{})
 	requireNoError(s.t, err)
@@ -46,11 +47,11 @@ func TestStoredCopiesOfDroppedClashesWaitForADecision(t *testing.T) {
 		s.place(3, 31)
 		s.expectAmounts(10, 20, 30, 40)
 		op := s.shopOperator()
-		listed, _, err := op.Mesh.DeadLetters(s.t.Context(), mesh.DeadFilter{}, 10, "")
+		listed, _, err := engine.Of(op.Mesh).DeadLetters.DeadLetters(s.t.Context(), meshtype.DeadFilter{}, 10, "")
 		requireNoError(s.t, err)
 		lostID := s.clashes(op)[0].LostEventID
 		for _, d := range listed {
-			whole, err := op.Mesh.DeadLetter(s.t.Context(), d.Seq)
+			whole, err := engine.Of(op.Mesh).DeadLetters.DeadLetter(s.t.Context(), d.Seq)
 			requireNoError(s.t, err)
 			s.storeAsCopy(op, whole, lostID)
 		}

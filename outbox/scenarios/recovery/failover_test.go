@@ -17,6 +17,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -94,9 +96,9 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				p.AwaitCount(outbox.StatusFailed, 5)
 			}
 			// The start of another run of one of them, whose process was killed.
-			started, err := json.Marshal(mesh.Record{Status: mesh.RecordStarted, Starts: 1, EventID: ids["orders"][0], Subscription: "orders", Consumer: "orders"})
+			started, err := json.Marshal(meshtype.Record{Status: meshtype.RecordStarted, Starts: 1, EventID: ids["orders"][0], Subscription: "orders", Consumer: "orders"})
 			if err == nil {
-				_, err = mesh.Documents{Mesh: m, Bucket: m.Names.FailuresBucket()}.Put(t.Context(), "orders."+ids["orders"][0], started, 0, 0)
+				_, err = engine.Documents{Mesh: m, Bucket: m.Names.FailuresBucket()}.Put(t.Context(), "orders."+ids["orders"][0], started, 0, 0)
 			}
 			if err != nil {
 				t.Fatal(err)

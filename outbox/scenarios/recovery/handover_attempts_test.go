@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -40,7 +40,7 @@ func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 			_, stop := before.Relay(outbox.RelayConfig{})
 			id := before.Write(meshtest.Event("orders"))[0].Row.ID
 			meshtest.Await(t, "two failures", func() bool { row, _ := before.Row(id); return row.RetryCount == 2 })
-			record, _, err := m.Record(t.Context(), "orders", id)
+			record, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -53,7 +53,7 @@ func TestHandoverAfterALostStoreContinuesTheAttempts(t *testing.T) {
 			l := withTapFirst(t, meshtest.On(t, before.Pool, nc))
 			if onlyRecorded {
 				l.exec(`update mesh.outbox set attempt = 1, retry_count = 1`)
-				if _, err := meshaccess.Engine(l.Admin).Ledger.Store(t.Context(), record, 0); err != nil {
+				if _, err := engine.Of(l.Admin).Ledger.Store(t.Context(), record, 0); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -56,7 +57,7 @@ func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
 			stop()
 			r.BackUp()
 
-			if err := l.Admin.Place(t.Context(), meshtest.Unordered(owner)); err != nil {
+			if err := engine.Of(l.Admin).Place(t.Context(), meshtest.Unordered(owner)); err != nil {
 				t.Fatal(err)
 			}
 			if c.recorded {
@@ -152,7 +153,7 @@ func TestOwnerThatReturnsAfterATapGetsTheEventsOfALostStore(t *testing.T) {
 	before := withTapFirst(t, meshtest.New(t))
 	_, stop := before.Relay(outbox.RelayConfig{})
 	ids := before.writeUnowned(3)
-	if err := before.Admin.Place(t.Context(), before.owner(true)); err != nil {
+	if err := engine.Of(before.Admin).Place(t.Context(), before.owner(true)); err != nil {
 		t.Fatal(err)
 	}
 	before.awaitOrders(outbox.StatusDispatching, 1) // handed over

@@ -13,7 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -42,7 +44,7 @@ func withTapFirst(t *testing.T, env *meshtest.Env) *lateOwner {
 
 func (l *lateOwner) awaitDurable(name string) {
 	meshtest.Await(l.t, "durable "+name, func() bool {
-		_, found, _ := l.Admin.Durable(l.t.Context(), name)
+		_, found, _ := engine.Of(l.Admin).Registry.Durable(l.t.Context(), name)
 		return found
 	})
 }
@@ -102,8 +104,8 @@ func (l *lateOwner) requireHandled(ordered bool, ids ...string) {
 			scan[bool](l.t, l.Env, `select unowned_from = '{}' from mesh.meta`)
 	})
 	meshtest.Await(l.t, "all messages to be acked", func() bool {
-		list, err := l.Admin.Durables(l.t.Context())
-		return err == nil && !slices.ContainsFunc(list, func(d mesh.Durable) bool { return d.Lag() > 0 })
+		list, err := engine.Of(l.Admin).Registry.Durables(l.t.Context())
+		return err == nil && !slices.ContainsFunc(list, func(d meshtype.Durable) bool { return d.Lag() > 0 })
 	})
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,7 +191,7 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 	}
 	mended.Store(true)
 	op := outbox.Operator{DB: l.Pool, Mesh: l.Admin}
-	letter, err := l.Admin.DeadLetter(t.Context(), 1)
+	letter, err := engine.Of(l.Admin).DeadLetters.DeadLetter(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +229,7 @@ func storeUnownedMessage(t *testing.T, env *meshtest.Env, id string) (seq uint64
 	row.Source = scan[string](t, env, `select source_id::text from mesh.meta`)
 	m := env.NewMesh()
 	msg := row.Message(m.Names.EventSubject(row.Consumer, row.Type), row.MsgID())
-	msg.Header.Set(sibling.HeaderUnowned, "true")
+	msg.Header.Set(wire.HeaderUnowned, "true")
 	ack, err := m.JetStream().PublishMsg(t.Context(), msg)
 	requireNoError(t, err)
 	return ack.Sequence
@@ -280,7 +282,7 @@ func TestUnownedRowsOutliveTheRetentionOnceTheyHaveAnOwner(t *testing.T) {
 	_, stop := l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(2)
 	stop()
-	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
+	if err := engine.Of(l.Admin).Place(t.Context(), l.owner(false)); err != nil {
 		t.Fatal(err)
 	}
 	l.exec(`update mesh.outbox set created_at = now() - interval '1 year', settled_at = now() - interval '1 year', unowned = nullif(id <> $1, false) where consumer = 'orders'`, ids[0])
@@ -298,11 +300,11 @@ func TestHandoverOutlivesARemovedOwner(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{MaxLag: 5})
 	ids := l.writeUnowned(20)
-	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
+	if err := engine.Of(l.Admin).Place(t.Context(), l.owner(false)); err != nil {
 		t.Fatal(err)
 	}
 	l.awaitOrders(outbox.StatusDispatching, 5)
-	if err := l.Admin.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{}); err != nil {
+	if err := engine.Of(l.Admin).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	ids = append(ids, l.writeUnowned(1)...)
@@ -316,7 +318,7 @@ func TestMoveOfAnOrderedOwnerWaitsForTheHandover(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(5)
-	requireNoError(t, l.Admin.Place(t.Context(), l.owner(true)))
+	requireNoError(t, engine.Of(l.Admin).Place(t.Context(), l.owner(true)))
 	l.awaitOrders(outbox.StatusDispatching, 1)
 	ids = append(ids, l.write(5)...)
 	op := outbox.Operator{DB: l.Pool, Mesh: l.Admin}
@@ -339,7 +341,7 @@ func TestMoveTakesAHandoverAlong(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{MaxLag: 5})
 	ids := l.writeUnowned(10)
-	if err := l.Admin.Place(t.Context(), l.owner(false)); err != nil {
+	if err := engine.Of(l.Admin).Place(t.Context(), l.owner(false)); err != nil {
 		t.Fatal(err)
 	}
 	l.awaitOrders(outbox.StatusDispatching, 5)

@@ -13,6 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -67,15 +69,15 @@ func TestEventIsRedeliveredToOneEndpointAlone(t *testing.T) {
 		}
 		meshtest.Await(t, "the endpoint to have it again", func() bool { return called("hook") == want })
 		meshtest.Await(t, "its record to be "+status, func() bool {
-			rec, _, err := m.Record(t.Context(), hook, id)
+			rec, _, err := engine.Of(m).Ledger.Record(t.Context(), hook, id)
 			return err == nil && rec != nil && rec.Status == status && rec.Generation == want-1 && rec.DecidedBy == "ann"
 		})
 	}
-	again(2, mesh.RecordDispatched)
+	again(2, meshtype.RecordDispatched)
 	broken.Store(true)
-	again(3, mesh.RecordFailed)
+	again(3, meshtype.RecordFailed)
 	broken.Store(false)
-	again(4, mesh.RecordDispatched)
+	again(4, meshtype.RecordDispatched)
 
 	state := (*outbox.StateError)(nil)
 	if err := op.Redeliver(t.Context(), hook, env.Write(meshtest.Event("stock"))[0].Row.ID, act); !errors.As(err, &state) {

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -110,12 +111,12 @@ func (r *resender) resend(inbox *pgxpool.Pool) {
 // resendBeforeTheRunEnds uses a pause, so that the refill's message arrives after the held run has ended.
 func (r *resender) resendBeforeTheRunEnds() {
 	r.t.Helper()
-	_, err := r.mesh.PauseSubscription(r.t.Context(), r.name, time.Now().Add(time.Hour))
+	_, err := engine.Of(r.mesh).Registry.PauseSubscription(r.t.Context(), r.name, time.Now().Add(time.Hour), "")
 	r.check(err)
 	r.resend(r.env.Pool)
 	close(r.release)
 	time.Sleep(time.Second)
-	_, err = r.mesh.ResumeSubscription(r.t.Context(), r.name)
+	_, err = engine.Of(r.mesh).Registry.ResumeSubscription(r.t.Context(), r.name)
 	r.check(err)
 }
 

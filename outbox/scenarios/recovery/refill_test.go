@@ -13,8 +13,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -58,7 +59,7 @@ func TestRefillGivesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatched, n+1)
 	exec(t, env, `update mesh.outbox set published_at = published_at - interval '1 minute'`) // beyond the allowance for clocks
 	m, _ := env.Handle(tap)
-	requireNoError(t, m.WaitStarted(t.Context()))
+	requireNoError(t, engine.Of(m).WaitStarted(t.Context()))
 	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	early, late, purged := ids[0], ids[1], ids[2]
 	for statement, id := range map[string]string{
@@ -171,17 +172,17 @@ func TestOnlyTheCopyFollowsATapsDecision(t *testing.T) {
 	copyID := taps.CopyID(uuid.MustParse(id), "hooks-on-orders").String()
 
 	// As an operator does who ends between record and row.
-	var rec *mesh.Record
+	var rec *meshtype.Record
 	var revision uint64
 	meshtest.Await(t, "the record", func() (ok bool) {
 		var err error
-		rec, revision, err = m.Record(t.Context(), "hooks", copyID)
+		rec, revision, err = engine.Of(m).Ledger.Record(t.Context(), "hooks", copyID)
 		return err == nil && rec != nil && rec.RetryCount > 0
 	})
 	rec.Generation = 1
-	rec.Status = mesh.RecordSkipped
+	rec.Status = meshtype.RecordSkipped
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
-	requireNoError(t, meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision))
+	requireNoError(t, engine.Of(m).Ledger.Decide(t.Context(), rec, revision))
 	env.AwaitStatus(copyID, outbox.StatusSkipped)
 	if row, _ := env.Row(id); row.Status != outbox.StatusFailed || row.Generation != 0 {
 		t.Errorf("the original is %s, generation %d", row.Status, row.Generation)

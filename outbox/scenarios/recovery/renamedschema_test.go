@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -40,13 +41,13 @@ func TestConsumerThatWasRenamedWithItsOwnerIsToldToKeepItsName(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	m := env.NewMesh()
-	if err := m.Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("wallet", mesh.AnyType), fixture.Effect)); err != nil {
+	if err := engine.Of(m).Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("wallet", mesh.AnyType), fixture.Effect)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := fixture.Operator(env, m).Move(t.Context(), mesh.Move{From: "wallet", To: "purse"}, outbox.MoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	err := m.Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("purse", mesh.AnyType), fixture.Effect))
+	err := engine.Of(m).Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("purse", mesh.AnyType), fixture.Effect))
 	if want := `keep consumer wallet in its routes and set Subscription.Name to "purse"`; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v; want the advice to %s", err, want)
 	}

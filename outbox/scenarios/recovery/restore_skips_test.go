@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -30,7 +31,7 @@ func TestSkipAfterARemovalHoldsForTheNextOwner(t *testing.T) {
 			written := env.Write(fixture.Events("orders", 2)...)
 			env.AwaitCount(outbox.StatusDispatching, 2)
 			m := env.NewMesh()
-			requireNoError(t, m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{Force: true}))
+			requireNoError(t, engine.Of(m).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{Force: true}))
 			_, err := fixture.Operator(env, m).Skip(t.Context(), written[0].Row.ID, outbox.Action{})
 			requireNoError(t, err)
 
@@ -38,7 +39,7 @@ func TestSkipAfterARemovalHoldsForTheNextOwner(t *testing.T) {
 			next := got.On("orders")
 			next.Name = name
 			if name == "heir" {
-				requireNoError(t, meshaccess.Engine(m).Registry.Inherit(t.Context(), name, "orders", false))
+				requireNoError(t, engine.Of(m).Registry.Inherit(t.Context(), name, "orders", false))
 			}
 			env.Handle(next)
 			env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
@@ -65,7 +66,7 @@ func TestRemovedOwnersSuccessDoesNotPreventASkip(t *testing.T) {
 	stop()
 	stopRelay()
 	m := env.NewMesh()
-	requireNoError(t, m.RemoveSubscription(t.Context(), "orders", mesh.RemoveOptions{Force: true}))
+	requireNoError(t, engine.Of(m).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{Force: true}))
 	exec(t, env, `update mesh.outbox set status = 'dispatching', settled_at = null`)
 	if row, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusSkipped {
 		t.Errorf("the event is %q; error %v", row.Status, err)
@@ -90,7 +91,10 @@ func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
 
 	m := env.NewMesh()
 	op := fixture.Operator(env, m)
-	meshtest.Await(t, "NATS to be back", func() bool { _, _, err := m.Record(t.Context(), "orders", skipped); return err == nil })
+	meshtest.Await(t, "NATS to be back", func() bool {
+		_, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", skipped)
+		return err == nil
+	})
 	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}
@@ -103,8 +107,8 @@ func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	for _, id := range []string{skipped, replaced} {
 		meshtest.Await(t, "the record of the skip", func() bool {
-			rec, _, err := m.Record(t.Context(), "orders", id)
-			return err == nil && rec != nil && rec.Status == mesh.RecordSkipped && rec.Generation == 1
+			rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
+			return err == nil && rec != nil && rec.Status == meshtype.RecordSkipped && rec.Generation == 1
 		})
 	}
 	var s fixture.Sink

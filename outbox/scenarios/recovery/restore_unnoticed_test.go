@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -178,7 +179,7 @@ func TestLostSuccessDoesNotSettleARowThatIsMadeAgainMeanwhile(t *testing.T) {
 	meshtest.Jobs(t)
 	env := fixture.WithEffects(t)
 	orders := outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect)
-	requireNoError(t, env.NewMesh().Place(t.Context(), meshtest.Unordered(orders)))
+	requireNoError(t, engine.Of(env.NewMesh()).Place(t.Context(), meshtest.Unordered(orders)))
 	written := env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 	kept, lost := written[0].Row.ID, written[1].Row.ID
 	_, stop := env.Relay(outbox.RelayConfig{})

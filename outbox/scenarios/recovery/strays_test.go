@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -110,7 +112,7 @@ func TestLineWaitsForACallThatOutlastsItsStream(t *testing.T) {
 		<-started
 		second := b.write("a", 2)
 		requireNoError(t, m.JetStream().DeleteStream(t.Context(), m.Names.EventsStream()))
-		requireNoError(t, m.ApplyTopology(t.Context(), meshtest.Topology))
+		requireNoError(t, engine.Of(m).Topology.ApplyTopology(t.Context(), meshtest.Topology))
 		b.env.AwaitStatus(b.write("other", 0), outbox.StatusDispatched)
 		time.Sleep(3 * time.Minute)
 		b.expect()
@@ -173,13 +175,13 @@ func TestLineWaitsForTheRetryOfAVanishedEvent(t *testing.T) {
 func TestVanishedEventThatReturnsToItsRowBlocksNothing(t *testing.T) {
 	withVanishedRetry(t, "", func(b *callBook, vanished string, _ func()) {
 		m := b.env.NewMesh()
-		rec, _, err := m.Record(b.t.Context(), "calls", vanished)
+		rec, _, err := engine.Of(m).Ledger.Record(b.t.Context(), "calls", vanished)
 		requireNoError(b.t, err)
 		fixture.Settle(b.t, b.env, "process", wire.Outcome{
 			EventID: vanished, Attempt: rec.RetryCount + 1, Code: wire.CodeReturned, Postponed: true, StreamSeq: 2, StartedAt: time.Now(), PublishedAt: time.Now(),
 		})
 		b.env.AwaitStatus(b.write("a", 2), outbox.StatusDispatched)
-		if rec, _, err := m.Record(b.t.Context(), "calls", vanished); err != nil || rec.Status != mesh.RecordSkipped {
+		if rec, _, err := engine.Of(m).Ledger.Record(b.t.Context(), "calls", vanished); err != nil || rec.Status != meshtype.RecordSkipped {
 			b.t.Errorf("the vanished event has the record %+v (%v), want it skipped", rec, err)
 		}
 	})

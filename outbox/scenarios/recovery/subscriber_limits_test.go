@@ -15,9 +15,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/private/meshaccess"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -356,7 +356,7 @@ func TestVanishedEventsNameWhoGetsThemTwice(t *testing.T) {
 		ignore := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
 		router := mesh.Handle(mesh.RawRoute(endpoints.TopicsConsumer, mesh.AnyType), ignore)
 		router.Name = endpoints.RouterOf(endpoints.TopicsConsumer)
-		s.start(meshaccess.Private.BuiltIn(router))
+		s.start(engine.BuiltIn(router))
 		_, stopRelay := s.billing.Relay(outbox.RelayConfig{})
 		const publish = `select mesh.publish('invoice.issued', 'invoice', '1', '1', idempotency_key => 'invoice:1')`
 		exec(s.t, s.billing, publish)

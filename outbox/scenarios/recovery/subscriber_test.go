@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/flows/flowstate"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
@@ -59,7 +60,7 @@ func (s *twoServices) subscription() mesh.Subscription {
 // start returns once the process has compared its mark.
 func (s *twoServices) start(subs ...mesh.Subscription) (stop func()) {
 	m, stop := s.billing.Handle(subs...)
-	requireNoError(s.t, m.WaitStarted(s.t.Context()))
+	requireNoError(s.t, engine.Of(m).WaitStarted(s.t.Context()))
 	time.Sleep(time.Second)
 	return stop
 }
@@ -423,7 +424,7 @@ func TestRepairRepeatsALostRename(t *testing.T) {
 		s.handle(2)
 		s.backUp()
 		stop()
-		requireNoError(s.t, s.billing.NewMesh().RenameSubscription(s.t.Context(), "billing", "invoicing", true))
+		requireNoError(s.t, engine.Of(s.billing.NewMesh()).Registry.RenameSubscription(s.t.Context(), "billing", "invoicing", true))
 		_, err := outbox.RenameInbox(s.t.Context(), s.billing.Pool, "billing", "invoicing")
 		requireNoError(s.t, err)
 		sub := s.subscription()
@@ -609,7 +610,7 @@ func TestScheduledEventsWaitForTheRepairThatCancelsThem(t *testing.T) {
 			return nil
 		}
 		m, _ := s.shop.Handle(mesh.Handle(reminder.Subscriber("mail", mesh.FromOldest), remind), mesh.Handle(reminder.For("sms"), remind))
-		requireNoError(s.t, m.WaitStarted(s.t.Context()))
+		requireNoError(s.t, engine.Of(m).WaitStarted(s.t.Context()))
 		_, stopRelay := s.billing.Relay(outbox.RelayConfig{})
 		for key, worth := range map[string]int{"paid": 100, "unpaid": 1} {
 			published, written := reminder.New(key, worth), reminder.For("sms").New(key, worth)

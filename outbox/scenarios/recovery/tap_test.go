@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -69,7 +70,7 @@ func TestTapThatIsDownWhileNATSLosesItsStoreMissesNothing(t *testing.T) {
 			tap := effectTap(before, mesh.AnyType)
 			tap.Start.New = true
 			m, stopOwner := before.Handle(fixture.PlainHandler("orders"))
-			requireNoError(t, m.Place(t.Context(), meshtest.Unordered(tap)))
+			requireNoError(t, engine.Of(m).Place(t.Context(), meshtest.Unordered(tap)))
 			_, stop := before.Relay(outbox.RelayConfig{})
 			ids := writeOrders(before, "sent", 3)
 			awaitAudited(t, before, outbox.StatusDispatching, 3)
@@ -81,7 +82,7 @@ func TestTapThatIsDownWhileNATSLosesItsStoreMissesNothing(t *testing.T) {
 			_, nc := natstest.Start(t)
 			env := meshtest.On(t, before.Pool, nc)
 			if tapFirst {
-				requireNoError(t, env.NewMesh().Place(t.Context(), meshtest.Unordered(tap)))
+				requireNoError(t, engine.Of(env.NewMesh()).Place(t.Context(), meshtest.Unordered(tap)))
 			}
 			env.Handle(fixture.PlainHandler("orders"))
 			env.Relay(outbox.RelayConfig{})
@@ -118,7 +119,7 @@ func TestTapHasEachEffectOnceAfterARestoreOfItsOutbox(t *testing.T) {
 			}))
 			tap = fixture.QuickRetries(tap)
 			m := r.NewMesh()
-			requireNoError(t, m.Place(t.Context(), meshtest.Unordered(tap)))
+			requireNoError(t, engine.Of(m).Place(t.Context(), meshtest.Unordered(tap)))
 			send := func(n int) {
 				_, stop := r.Relay(outbox.RelayConfig{})
 				defer stop()
@@ -182,7 +183,7 @@ func TestRelayRestartSendsNoHandledCopyAgain(t *testing.T) {
 	t.Parallel()
 	env := fixture.WithEffects(t)
 	tap := meshtest.Unordered(effectTap(env, mesh.AnyType))
-	requireNoError(t, env.NewMesh().Place(t.Context(), tap))
+	requireNoError(t, engine.Of(env.NewMesh()).Place(t.Context(), tap))
 	_, stop := env.Relay(outbox.RelayConfig{})
 	ids := writeOrders(env, "order", 3)
 	awaitAudited(t, env, outbox.StatusDispatching, 3)
@@ -306,7 +307,7 @@ func (s *twoServices) ownSource(published bool, runs *fixture.Runs) {
 		runs.Add("billing")
 		return nil
 	}))
-	requireNoError(s.t, m.WaitStarted(s.t.Context()))
+	requireNoError(s.t, engine.Of(m).WaitStarted(s.t.Context()))
 }
 
 func TestTapGetsEventsAfterAResetWhoseRepairWasInterrupted(t *testing.T) {
@@ -359,7 +360,7 @@ func TestRepairRepeatsALostRenameOfATap(t *testing.T) {
 		s.handleTapped(2)
 		s.backUp()
 		stop()
-		requireNoError(s.t, s.billing.NewMesh().RenameSubscription(s.t.Context(), "audit", "review", true))
+		requireNoError(s.t, engine.Of(s.billing.NewMesh()).Registry.RenameSubscription(s.t.Context(), "audit", "review", true))
 		_, err := outbox.RenameInbox(s.t.Context(), s.billing.Pool, "audit", "review")
 		requireNoError(s.t, err)
 		tap.Name = "review"

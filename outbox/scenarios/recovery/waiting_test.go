@@ -15,6 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -33,9 +35,9 @@ func (s *twoServices) orderedSubscription() mesh.Subscription {
 func (s *twoServices) expectHealth(words string) {
 	s.t.Helper()
 	m := s.billing.NewMesh()
-	sub, err := m.Subscription(s.t.Context(), "billing")
+	sub, err := engine.Of(m).Registry.Subscription(s.t.Context(), "billing")
 	requireNoError(s.t, err)
-	got := subhealth.Read(s.t.Context(), subhealth.Sources{Mesh: m}, []mesh.SubscriptionState{sub}).Of(&sub).Conditions
+	got := subhealth.Read(s.t.Context(), subhealth.Sources{Mesh: m}, []meshtype.SubscriptionState{sub}).Of(&sub).Conditions
 	if words == "" && len(got) == 0 {
 		return
 	}
@@ -162,7 +164,7 @@ func TestProvenLossOutlastsTheLossOfNATSsData(t *testing.T) {
 				}
 				m := s.billing.NewMesh()
 				requireNoError(s.t, m.JetStream().DeleteKeyValue(s.t.Context(), m.Names.FloorsBucket()))
-				requireNoError(s.t, m.ApplyTopology(s.t.Context(), meshtest.Topology))
+				requireNoError(s.t, engine.Of(m).Topology.ApplyTopology(s.t.Context(), meshtest.Topology))
 				if process == "starts later" {
 					s.start(s.subscription())
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -97,7 +98,7 @@ func TestPipelineNamesTheMinuteOfItsRate(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t))
 	m := s.admin.Service.Mesh
-	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
+	bucket := engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
 	// Two minutes that an earlier server has recorded. They lie ahead, so that this server records no later one.
 	end := time.Now().UTC().Truncate(time.Minute).Add(30 * time.Minute)
 	for _, at := range []int64{end.Unix()/60 - 1, end.Unix() / 60} {

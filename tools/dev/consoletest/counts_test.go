@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
@@ -76,10 +77,10 @@ func newKnownState(t *testing.T) knownState {
 		subs[i].Unordered = subs[i].Name != ledger.Name // only ledger has blocked events
 	}
 	m, _ := env.Handle(subs...)
-	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })
-	must(m.PauseSubscription(t.Context(), "archive", time.Now().Add(time.Hour)))
+	meshtest.Await(t, "all durables", func() bool { list, _ := engine.Of(m).Registry.Durables(t.Context()); return len(list) == len(subs) })
+	must(engine.Of(m).Registry.PauseSubscription(t.Context(), "archive", time.Now().Add(time.Hour), ""))
 
-	must(m.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 100}, nil))
+	must(engine.Of(m).Topology.ChangeStreams(t.Context(), mesh.Topology{WebhookQueueDepth: 100}, nil))
 	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
 	must(nil, err)
 	env.Run("endpoints", runner.Run)

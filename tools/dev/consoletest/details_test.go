@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -85,7 +86,7 @@ func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
 		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("shop", i), mesh.AnyType), succeed))
 	}
 	m, _ := env.Handle(subs...)
-	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })
+	meshtest.Await(t, "all durables", func() bool { list, _ := engine.Of(m).Registry.Durables(t.Context()); return len(list) == len(subs) })
 	env.Write(receipt(1, 0))
 
 	b := newTab(t, serve(t, env).base, screen{width: 1440, height: 600})

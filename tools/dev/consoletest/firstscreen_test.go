@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -24,7 +25,7 @@ func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Mesh.Service = "shop"
 	m, stop := env.Handle(outbox.Handle(outbox.New(env.Pool), topic.Subscriber("loyalty-points-for-returning-customers", mesh.FromOldest), func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
-	if err := m.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	stop()

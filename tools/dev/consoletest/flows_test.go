@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/flowshop"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
@@ -20,7 +21,7 @@ func TestFlowsNameTheParticipantThatHoldsThemUp(t *testing.T) {
 	failing := shop.Failing("O-2")
 	env.AwaitCount(outbox.StatusFailed, 1)
 	m := env.NewMesh()
-	if _, err := m.PauseSubscription(t.Context(), "depot", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "depot", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	paused := shop.Started("O-3")
@@ -36,7 +37,7 @@ func TestFlowsNameTheParticipantThatHoldsThemUp(t *testing.T) {
 	b.shows(".flow-text", "The subscriber depot is paused until")
 	b.shows(".flow-request", "Resume subscriber depot.")
 
-	if _, err := m.ResumeSubscription(t.Context(), "depot"); err != nil {
+	if _, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "depot"); err != nil {
 		t.Fatal(err)
 	}
 	b.sees("Done at")

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -27,7 +28,7 @@ func TestSubscribersChartSumsUpItsPeriod(t *testing.T) {
 	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), (&mailServer{}).send))
 	s := serve(t, env)
 	m := s.admin.Service.Mesh
-	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
+	bucket := engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
 	now := time.Now().Unix() / 60
 	store := func(ahead int, minute string) {
 		meshtest.Await(t, "the bucket", func() bool {
@@ -80,7 +81,7 @@ func runShop(t *testing.T, env *meshtest.Env, subs ...mesh.Subscription) {
 		sub.Timeout = time.Hour
 		m.Handle(sub)
 	}
-	env.Run("shop-2", m.Run)
+	env.Run("shop-2", engine.Of(m).Run)
 	env.Relay(outbox.RelayConfig{})
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -87,7 +88,7 @@ func TestPayloadsStayByteForByte(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var letters []mesh.DeadLetter
+	var letters []meshtype.DeadLetter
 	meshtest.Await(t, "the dead letter", func() bool {
 		letters, _ = s.admin.Service.Failures.DeadLettersOf(t.Context(), id)
 		return len(letters) > 0

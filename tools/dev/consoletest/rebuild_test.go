@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -31,7 +32,7 @@ func TestResumeAsksAgainIfARebuildHasBegunMeanwhile(t *testing.T) {
 	s := serveTopics(t)
 	s.env.AwaitCount(outbox.StatusDispatched, 1)
 	m := s.env.NewMesh()
-	if _, err := m.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "loyalty", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	b := newTab(t, s.base, desk)
@@ -45,7 +46,7 @@ func TestResumeAsksAgainIfARebuildHasBegunMeanwhile(t *testing.T) {
 	b.confirm("Resume loyalty")
 	b.sees("Nothing was resumed, because a rebuild has begun meanwhile.")
 	b.sees("every event counts twice")
-	if sub, err := m.Subscription(t.Context(), "loyalty"); err != nil || !sub.Durable.Paused {
+	if sub, err := engine.Of(m).Registry.Subscription(t.Context(), "loyalty"); err != nil || !sub.Durable.Paused {
 		t.Fatalf("the subscriber is not paused any more: %v", err)
 	}
 	b.fillIn("act-word", "emptied")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -44,7 +45,7 @@ func TestResendTakesTheChosenRowOfABatch(t *testing.T) {
 	b.confirm("Resend")
 	b.sees("Resending order.")
 	for eventType, id := range ids {
-		record, _, err := s.admin.Service.Mesh.Record(t.Context(), endpoints.SubscriptionOf(e.ID), id)
+		record, _, err := engine.Of(s.admin.Service.Mesh).Ledger.Record(t.Context(), endpoints.SubscriptionOf(e.ID), id)
 		if resent := record != nil; err != nil || resent != (eventType == "order.placed") {
 			t.Errorf("%s was resent: %t, %v; want only order.placed", eventType, resent, err)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -20,7 +21,7 @@ func TestSubscriberShowsTheSettingsOfEachProcess(t *testing.T) {
 	for instance, retryFor := range map[string]time.Duration{"shop-1": mesh.Off, "shop-2": 0} {
 		env.Mesh = mesh.Config{Instance: instance, RetryFor: retryFor}
 		m, _ := env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
-		if err := m.WaitStarted(t.Context()); err != nil {
+		if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -28,7 +29,7 @@ func startService(t *testing.T, env *meshtest.Env, name string, subs ...mesh.Sub
 	env.Mesh.Service = name
 	m, stop = env.Handle(subs...)
 	env.Mesh.Service = ""
-	if err := m.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return m, stop
@@ -83,7 +84,7 @@ func newEveryState(t *testing.T) everyState {
 		return nil
 	})
 	m, _ := startService(t, env, "shop", meshtest.Unordered(pdf), mail, meshtest.Unordered(mesh.Handle(mesh.RawRoute("prices", mesh.AnyType), succeed)))
-	if _, err := m.PauseSubscription(t.Context(), "prices", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "prices", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	s := everyState{server: serve(t, env), process: m.Instance(), hanging: writeTo(env, "pdf", "O-1", 3), paused: writeTo(env, "prices", "O-2", 5)}

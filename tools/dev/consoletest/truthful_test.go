@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -17,7 +18,7 @@ func TestListsShowAPauseBesideFailures(t *testing.T) {
 	t.Parallel()
 	s := serveTopics(t)
 	s.env.AwaitCount(outbox.StatusFailed, 1)
-	if _, err := s.env.NewMesh().PauseSubscription(t.Context(), "mail", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(s.env.NewMesh()).Registry.PauseSubscription(t.Context(), "mail", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	b := newTab(t, s.base, desk)

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -70,7 +71,7 @@ func TestFailuresThatCannotBeReadAreNotZero(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Write(meshtest.Event("orders"))
 	meshtest.Await(t, "the dead letter", func() bool {
-		depths, _ := s.admin.Service.Mesh.DeadLetterDepths(t.Context())
+		depths, _ := engine.Of(s.admin.Service.Mesh).DeadLetters.DeadLetterDepths(t.Context())
 		return depths[e.Subscription] == 1
 	})
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -107,7 +108,7 @@ func TestVariantOfATapIsReplayedAlone(t *testing.T) {
 	s := serve(t, env)
 	writePayouts(env)
 	meshtest.Await(t, "17 dead letters", func() bool {
-		depths, err := s.admin.Service.Mesh.DeadLetterDepths(t.Context())
+		depths, err := engine.Of(s.admin.Service.Mesh).DeadLetters.DeadLetterDepths(t.Context())
 		return err == nil && depths["ledger"] == 17
 	})
 	env.AwaitCount("failed", 17)

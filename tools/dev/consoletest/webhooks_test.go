@@ -11,6 +11,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -69,7 +71,7 @@ func TestTimelineKeepsAnEndpointApartFromAConsumerOfItsName(t *testing.T) {
 		return mesh.Permanent(errors.Join(errors.New("no tariff"), env.Pool.Ping(ctx)))
 	}))
 	id := env.AwaitStatus(env.Write(meshtest.Event("fees"))[0].Row.ID, outbox.StatusFailed).ID
-	dead, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+	dead, _, err := engine.Of(m).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 1, "")
 	if err != nil || len(dead) != 1 {
 		t.Fatalf("got %d dead letters, want 1: %v", len(dead), err)
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -34,11 +34,11 @@ func TestContractsCheckOf500Types(t *testing.T) {
 	for i := range 500 {
 		topic := mesh.Topic[order]{Type: fmt.Sprint("order.v", i)}
 		sub := mesh.Handle(topic.For(fmt.Sprint("service", i%20)), func(context.Context, mesh.Delivery[order]) error { return nil })
-		writer, _ := meshaccess.Private.TopicShape(topic)
+		writer, _ := engine.TopicShape(topic)
 		subs = append(subs, sub)
 		writers.Writers = append(writers.Writers, writer)
 		sub.Payloads.RefuseUnknown = true
-		readers, _ := meshaccess.Private.Shapes(sub)
+		readers, _ := engine.Shapes(sub)
 		changed.Readers = append(changed.Readers, readers...)
 	}
 	o.Handle(subs...)

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -52,7 +52,7 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	stored.Type = "order.placed"
 	stored.Payload = []byte(`{"cents":"s3cret"}`)
 	id := o.Write(stored)[0].Row.ID
-	readers, _ := meshaccess.Private.Shapes(mesh.Handle(mesh.Route[order]{Consumer: "bonus", Type: "order.placed"}, func(context.Context, mesh.Delivery[order]) error { return nil }))
+	readers, _ := engine.Shapes(mesh.Handle(mesh.Route[order]{Consumer: "bonus", Type: "order.placed"}, func(context.Context, mesh.Delivery[order]) error { return nil }))
 	out := o.expect(exitFailure, id, "", "contracts check", contractsFile(t, shape.File{Readers: readers}))
 	t.Log(out)
 	if strings.Contains(out, "s3cret") {

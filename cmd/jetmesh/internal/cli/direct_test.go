@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/upkeep"
@@ -47,7 +47,7 @@ func (in installation) relay() (m *mesh.Mesh, source string, stop func()) {
 		in.t.Fatal(err)
 	}
 	meshtest.Await(in.t, "the relay to read outcomes", func() bool {
-		if readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(in.t.Context()); err == nil && len(readers) == 1 && readers[0].Waiting > 0 {
+		if readers, err := engine.Of(m).Registry.OutcomeReaders(in.t.Context()); err == nil && len(readers) == 1 && readers[0].Waiting > 0 {
 			source = readers[0].Source
 		}
 		return source != ""

@@ -22,6 +22,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
@@ -120,7 +121,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))
 		}
 		copied := taps.CopyID(uuid.MustParse(w[2].Row.ID), "archive-on-mail").String()
-		meshtest.Await(t, "the tap to fail", func() bool { r, _, _ := m.Record(ctx, "archive", copied); return r != nil })
+		meshtest.Await(t, "the tap to fail", func() bool { r, _, _ := engine.Of(m).Ledger.Record(ctx, "archive", copied); return r != nil })
 	}
 	must(m.JetStream().CreateConsumer(ctx, m.Names.OutcomesStream(), jetstream.ConsumerConfig{ // as that outbox's relay does
 		Durable: m.Names.OutcomesDurable("other-outbox"), FilterSubject: m.Names.OutcomeSubject("other-outbox"), AckPolicy: jetstream.AckExplicitPolicy,
@@ -136,7 +137,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	notifier(nil)
 	meshtest.Await(t, "notifications and an alert to wait", func() bool {
 		kinds := map[string]bool{}
-		must(nil, mesh.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}.All(ctx, ">", func(key string, data []byte, _ uint64) {
+		must(nil, engine.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}.All(ctx, ">", func(key string, data []byte, _ uint64) {
 			if kind, _, _ := strings.Cut(key, "."); strings.Contains(string(data), "private-42") {
 				kinds[kind] = true
 			}
@@ -233,7 +234,7 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the durable to count the refill", func() bool {
-		d, _, _ := m.Durable(ctx, m.Names.OwnerDurable("mail"))
+		d, _, _ := engine.Of(m).Registry.Durable(ctx, m.Names.OwnerDurable("mail"))
 		return d.Lag() > 0
 	})
 	eraser := admin.Eraser{DB: env.Pool, Mesh: m}
@@ -272,7 +273,7 @@ func TestEraseWaitsForAHandover(t *testing.T) {
 		report, err := eraser.Erase(ctx, row.AggregateType, row.AggregateID)
 		return err == nil && len(report.Unfinished) == 0
 	})
-	if err := m.Place(ctx, owner); err != nil {
+	if err := engine.Of(m).Place(ctx, owner); err != nil {
 		t.Fatal(err)
 	}
 	eraser.DryRun = false

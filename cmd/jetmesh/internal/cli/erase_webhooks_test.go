@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -55,7 +55,7 @@ func TestEraseWaitsForNoHandoverToTheRouter(t *testing.T) {
 	router := mesh.Handle(mesh.RawRoute(endpoints.TopicsConsumer, mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	row := env.Write(meshtest.Event("mail"))[0].Row
 	_, err := env.Pool.Exec(t.Context(), `update mesh.outbox set consumer = $1, status = 'dispatched', unowned = true, settled_at = now()`, endpoints.TopicsConsumer)
-	if err := errors.Join(err, m.Place(t.Context(), meshaccess.Private.BuiltIn(router))); err != nil {
+	if err := errors.Join(err, engine.Of(m).Place(t.Context(), engine.BuiltIn(router))); err != nil {
 		t.Fatal(err)
 	}
 	report, err := admin.Eraser{DB: env.Pool, Mesh: m, DryRun: true}.Erase(t.Context(), row.AggregateType, row.AggregateID)

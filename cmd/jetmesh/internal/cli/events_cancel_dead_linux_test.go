@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -33,7 +34,7 @@ func TestEventsCancelSaysWhatFollowsForADeadProcess(t *testing.T) {
 	for _, name := range []string{"mail", "pdf"} {
 		m.Handle(subscribe(name, func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() }))
 	}
-	o.Run("shop-1", func(ctx context.Context) error { _ = m.Run(ctx); <-ctx.Done(); return nil })
+	o.Run("shop-1", func(ctx context.Context) error { _ = engine.Of(m).Run(ctx); <-ctx.Done(); return nil })
 	e := meshtest.Event("mail")
 	e.AggregateType = "order"
 	e.AggregateID = "O-7"

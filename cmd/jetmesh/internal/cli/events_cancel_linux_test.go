@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -26,7 +27,7 @@ func TestEventsCancelFreesAHangingSubscriber(t *testing.T) {
 	})
 	sub.Concurrency = 1
 	m.Handle(sub)
-	o.Run("mail", m.Run)
+	o.Run("mail", engine.Of(m).Run)
 	o.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("mail")
 	e.AggregateID = "hangs"

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/flowshop"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -50,6 +51,6 @@ func TestFlowsShowWhatHoldsThemUp(t *testing.T) {
 	}
 	o.expect(exitOK, "Its request to payments is exhausted.", "", "sagas flows --aggregate-id O-2")
 
-	must(o.NewMesh().PauseSubscription(t.Context(), "flow-ship-order", time.Now().Add(time.Hour)))(t)
+	must(engine.Of(o.NewMesh()).Registry.PauseSubscription(t.Context(), "flow-ship-order", time.Now().Add(time.Hour), ""))(t)
 	awaitScreen(t, "sagas show "+waiting, "The subscriber flow-ship-order is paused", "Resume subscriber flow-ship-order")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -31,7 +32,7 @@ func (o *operatedMesh) publishMembers(prefix string, n int) string {
 func (o *operatedMesh) pausedSubscriber(name string, more ...mesh.Subscription) {
 	topic := mesh.Topic[struct{}]{Type: "member.joined", AggregateType: "member"}
 	m, _ := o.Handle(append(more, mesh.Handle(topic.Subscriber(name, mesh.FromOldest), func(context.Context, mesh.Delivery[struct{}]) error { return nil }))...)
-	if err := m.WaitStarted(o.t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(o.t.Context()); err != nil {
 		o.t.Fatal(err)
 	}
 	o.expect(exitOK, "is paused", "", "subs pause "+name+" --until 1h")

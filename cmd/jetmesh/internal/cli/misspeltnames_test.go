@@ -6,6 +6,7 @@ import (
 	"context"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
@@ -22,7 +23,7 @@ func TestMisspeltAggregateIsNamedButASimilarTopicIsNot(t *testing.T) {
 	service := in.roles.As(in.Env, mesh.RoleHandler)
 	handlers, _ := service.Handle(subscriber("mail", "user.clocked"), subscriber("billing", "invoice.sent"),
 		subscriber("search", "user.blocked"), subscriber("search", "user.unblocked"))
-	if err := handlers.WaitStarted(ctx); err != nil {
+	if err := engine.Of(handlers).WaitStarted(ctx); err != nil {
 		t.Fatal(err)
 	}
 	must(in.Pool.Exec(ctx, `select mesh.publish('user.blocked', 'user', '42', '{}')`))(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -37,7 +37,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 			t.Fatal(err)
 		}
 		meshtest.Await(t, "the relay to read outcomes", func() bool {
-			readers, _ := meshaccess.Engine(m).Registry.OutcomeReaders(t.Context())
+			readers, _ := engine.Of(m).Registry.OutcomeReaders(t.Context())
 			return slices.ContainsFunc(readers, func(r registry.OutcomeReader) bool { return r.Waiting > 0 })
 		})
 		return stop

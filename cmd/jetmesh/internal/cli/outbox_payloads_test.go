@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -53,7 +53,7 @@ func TestCommandsAnswerAlikeIfPayloadsAreKeptOnce(t *testing.T) {
 	}
 	strict := sub
 	strict.Payloads.RefuseUnknown = true
-	readers, _ := meshaccess.Private.Shapes(strict)
+	readers, _ := engine.Shapes(strict)
 	lines := map[string]string{
 		"events show -o json " + id:                                         "ann@example.com",
 		"events ls --payload-text ann@example.com":                          id,

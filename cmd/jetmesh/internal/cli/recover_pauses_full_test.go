@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin/backup"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -45,7 +46,7 @@ func (m *lossyMesh) runMailAndSMS() *atomic.Int32 {
 func (m *lossyMesh) awaitPaused(name string, want bool) {
 	m.t.Helper()
 	meshtest.Await(m.t, "the durable of "+name, func() bool {
-		s, err := m.admin.Service.Mesh.Subscription(m.t.Context(), name)
+		s, err := engine.Of(m.admin.Service.Mesh).Registry.Subscription(m.t.Context(), name)
 		return err == nil && s.Durable != nil && s.Durable.Paused == want
 	})
 }
@@ -79,7 +80,7 @@ func TestRecoverRestoresPausesBeforeASubscriberStarts(t *testing.T) {
 	}
 	m.AwaitStatus(m.Write(meshtest.Event("sms"))[0].Row.ID, outbox.StatusDispatched)
 	meshtest.Await(t, "the mail to wait behind the pause", func() bool {
-		s, err := m.admin.Service.Mesh.Subscription(t.Context(), "mail")
+		s, err := engine.Of(m.admin.Service.Mesh).Registry.Subscription(t.Context(), "mail")
 		return mails.Load() > 0 || err == nil && s.Durable != nil && s.Durable.Paused && s.Durable.Pending > 0
 	})
 	if n := mails.Load(); n != 0 {

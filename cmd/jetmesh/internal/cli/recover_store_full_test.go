@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/backup"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -52,7 +53,7 @@ func TestRecoverRepairsALostStore(t *testing.T) {
 	if code, out, errs := runCommand(t, "recover", "--dry-run"); code != exitOK {
 		t.Fatalf("a dry run without streams: code %d, %s%s", code, out, errs)
 	}
-	if streams := must(m.admin.Service.Mesh.Streams(ctx))(t); len(streams) > 0 {
+	if streams := must(engine.Of(m.admin.Service.Mesh).Topology.Streams(ctx))(t); len(streams) > 0 {
 		t.Fatalf("a dry run made %d streams", len(streams))
 	}
 
@@ -85,7 +86,7 @@ func TestRecoverKeepsNewStreamsAndIsIncompleteWithoutSecrets(t *testing.T) {
 	must(m.Pool.Exec(t.Context(), `update mesh.admin_backup set sealed_by = 'a lost key' where sealed is not null`))(t)
 	m.expect(exitOK, "created", "", "topology apply --total-bytes 1000000000")
 	sizes := func() (all []int64) {
-		for _, info := range must(m.admin.Service.Mesh.Streams(t.Context()))(t) {
+		for _, info := range must(engine.Of(m.admin.Service.Mesh).Topology.Streams(t.Context()))(t) {
 			all = append(all, info.Config.MaxBytes)
 		}
 		return all
@@ -117,9 +118,9 @@ func TestRecoverChangesNothingOnAMeshWithoutAnAdminServer(t *testing.T) {
 	server, nc := natstest.Start(t)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	m := env.NewMesh()
-	before := len(must(m.Streams(t.Context()))(t))
+	before := len(must(engine.Of(m).Topology.Streams(t.Context()))(t))
 	code, out, errs := runCommand(t, "recover", "--yes", "--nats-url", server.URL(), "--database-url", env.Pool.Config().ConnString())
-	if after := len(must(m.Streams(t.Context()))(t)); code != exitOK || after != before {
+	if after := len(must(engine.Of(m).Topology.Streams(t.Context()))(t)); code != exitOK || after != before {
 		t.Errorf("code %d, and %d streams in place of %d: %s%s", code, after, before, out, errs)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 )
@@ -132,7 +132,7 @@ func TestManyAreReplayed(t *testing.T) {
 		t.Errorf("want a failure that says cancelled, got exit code %d, %q, %q", code, out, errs)
 	}
 	meshtest.Await(t, "the rows to follow the job's decisions", func() bool {
-		open, err := meshaccess.Engine(o.admin.Service.Mesh).Ledger.OpenDecisions(t.Context())
+		open, err := engine.Of(o.admin.Service.Mesh).Ledger.OpenDecisions(t.Context())
 		return err == nil && len(open) == 0
 	})
 	for _, id := range ids { // those that were replayed have failed again

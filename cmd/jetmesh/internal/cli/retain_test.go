@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -46,7 +47,7 @@ func TestRetainNamesTheSubscriberThatDeclaresMore(t *testing.T) {
 	in := newInstallation(t)
 	topic := mesh.Topic[int]{Type: "order.placed", AggregateType: "order", Retention: mesh.Forever}
 	m, _ := in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error { return nil }))
-	if err := m.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	op := topics.Operator{Mesh: must(mesh.New(in.NC, mesh.Config{Logger: in.Log}))(t)}

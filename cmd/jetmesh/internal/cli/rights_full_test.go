@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"jetmesh"
 	"maps"
 	"regexp"
 	"slices"
@@ -16,9 +17,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
@@ -60,7 +61,7 @@ func TestPermissionsOfTwoMeshesAndAReceiverOfNotifications(t *testing.T) {
 			return m
 		}
 		admin, receiver := as(mesh.RoleAdmin), as(mesh.RoleReceiver)
-		check(admin.ApplyTopology(t.Context(), meshtest.Topology))
+		check(engine.Of(admin).Topology.ApplyTopology(t.Context(), meshtest.Topology))
 		live, err := receiver.Conn().SubscribeSync(names.NotificationSubject(">"))
 		check(err)
 		durable, err := receiver.JetStream().CreateOrUpdateConsumer(t.Context(), names.NotificationsStream(), jetstream.ConsumerConfig{Durable: "pager"})
@@ -88,7 +89,7 @@ func TestServiceThatConnectsAsAdminDoesNotStart(t *testing.T) {
 	m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
 	defer cancel()
-	if err := m.Run(ctx); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), "permissions of the user handler") {
+	if err := engine.Of(m).Run(ctx); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), "permissions of the user handler") {
 		t.Errorf("Run returned %v", err)
 	}
 }

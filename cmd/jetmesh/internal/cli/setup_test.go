@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -104,7 +104,7 @@ func TestSetupUpgradesTheStoreBesideHandlersOfThisRelease(t *testing.T) {
 	env := meshtest.WithPool(t, e.Pool)
 	env.NC = e.roles.Connect(mesh.RoleHandler)
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	engine := meshaccess.Engine(must(mesh.New(e.roles.Connect(mesh.RoleAdmin), mesh.Config{}))(t))
+	engine := engine.Of(must(mesh.New(e.roles.Connect(mesh.RoleAdmin), mesh.Config{}))(t))
 	meshtest.Await(t, "the process to be listed", func() bool { return len(must(engine.Registry.Processes(t.Context()))(t)) > 0 })
 	if err := engine.Bus.JS.SetStreamFields(t.Context(), "KV_mesh-floors", map[string]any{"metadata": nil}); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -22,7 +23,7 @@ func TestSubsShowListsTheTenantsThatWait(t *testing.T) {
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	sub.FairBy = "tenant"
-	if err := env.NewMesh().Place(t.Context(), meshtest.Unordered(sub)); err != nil {
+	if err := engine.Of(env.NewMesh()).Place(t.Context(), meshtest.Unordered(sub)); err != nil {
 		t.Fatal(err)
 	}
 	e := meshtest.Event("billing")

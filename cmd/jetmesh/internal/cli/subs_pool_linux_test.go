@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -34,7 +35,7 @@ func TestSubsShowNamesWhoHoldsThePool(t *testing.T) {
 		sub.Timeout = time.Hour
 		m.Handle(sub)
 	}
-	o.Run("shop-2", m.Run)
+	o.Run("shop-2", engine.Of(m).Run)
 	o.Relay(outbox.RelayConfig{})
 	o.Write(meshtest.Event("billing"))
 	<-holds

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -24,7 +25,7 @@ func TestSubsShowNamesTheTenantsThatHoldSlots(t *testing.T) {
 	})
 	sub.FairBy = "tenant"
 	m.Handle(meshtest.Unordered(sub))
-	o.Run("billing", m.Run)
+	o.Run("billing", engine.Of(m).Run)
 	e := meshtest.Event("billing")
 	e.Headers = map[string]string{"tenant": "acme"}
 	o.Write(e, e)
@@ -44,7 +45,7 @@ func TestSubsShowTellsTheSettingsOfEachProcess(t *testing.T) {
 	}
 	m := must(mesh.New(o.NC, mesh.Config{Service: "shop", Instance: "shop-2", Logger: o.Log}))(t)
 	m.Handle(outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
-	o.Run("shop-2", m.Run)
+	o.Run("shop-2", engine.Of(m).Run)
 	for _, flags := range []string{"", direct} {
 		awaitScreen(t, "subs show mail"+flags, "Concurrency 16, in process shop-1", "shared connections), in process shop-2")
 		o.await("RetryFor 23h", "subs show mail"+flags)

@@ -13,6 +13,8 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -45,14 +47,14 @@ func TestSubsCommands(t *testing.T) {
 		}
 	}
 	meshtest.Await(t, "the durables", func() bool {
-		list, err := m.Subscriptions(t.Context())
+		list, err := engine.Of(m).Registry.Subscriptions(t.Context())
 		return err == nil && len(list) == 2 && list[0].Durable != nil && list[1].Durable != nil
 	})
 	publish("orders")
 	publish("hooks")
 	meshtest.Await(t, "orders to settle and hooks to fail", func() bool {
-		s, err := m.Subscription(t.Context(), "orders")
-		hooks, hooksErr := m.Subscription(t.Context(), "hooks")
+		s, err := engine.Of(m).Registry.Subscription(t.Context(), "orders")
+		hooks, hooksErr := engine.Of(m).Registry.Subscription(t.Context(), "hooks")
 		return errors.Join(err, hooksErr) == nil && s.Durable.AckFloor == 1 && s.Durable.Waiting > 0 && hooks.Durable.AckPending == 1
 	})
 
@@ -62,15 +64,15 @@ func TestSubsCommands(t *testing.T) {
 			t.Errorf("table %q lacks %q", table, line)
 		}
 	}
-	if s := o.State("hooks"); s.Kind != mesh.KindOwner || s.Durable == nil || s.Durable.Name != "own_hooks" || s.Durable.AckPending != 1 || s.Floor == nil {
+	if s := o.State("hooks"); s.Kind != meshtype.KindOwner || s.Durable == nil || s.Durable.Name != "own_hooks" || s.Durable.AckPending != 1 || s.Floor == nil {
 		t.Errorf("want the durable own_hooks, 1 unacked message and a checkpoint, got %+v", s)
 	}
 	o.Expect(exitOK, "answered    up to message 1", "", "subs", "show", "orders")
-	if _, err := m.PauseSubscription(t.Context(), "hooks", time.Now().Add(time.Hour)); err != nil {
+	if _, err := engine.Of(m).Registry.PauseSubscription(t.Context(), "hooks", time.Now().Add(time.Hour), ""); err != nil {
 		t.Fatal(err)
 	}
 	o.Expect(exitOK, "paused until ", "", "subs", "ls")
-	if _, err := m.ResumeSubscription(t.Context(), "hooks"); err != nil {
+	if _, err := engine.Of(m).Registry.ResumeSubscription(t.Context(), "hooks"); err != nil {
 		t.Fatal(err)
 	}
 	o.Expect(operate.ExitNotFound, "", "no such subscription: \"nobody\" (not_found)", "subs", "show", "nobody")
@@ -141,7 +143,7 @@ func TestSubsResendGivesATapThePast(t *testing.T) {
 	hooks := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&tap)))
 	hooks.Start.New = true
 	m, _ := env.Handle(hooks)
-	if err := m.WaitStarted(t.Context()); err != nil {
+	if err := engine.Of(m).WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 

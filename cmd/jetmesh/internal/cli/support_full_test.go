@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -31,7 +32,7 @@ func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
 	m, _ := o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("no mailbox ann@example.com, logged in with hush-smtp"))
 	}))
-	registry.MustRegister(m.Collector())
+	registry.MustRegister(engine.Of(m).Collector())
 	id := o.writeFailed(1)[0]
 	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
 	setVariable(t, "JETMESH_NATS_URL", strings.Replace(server.URL(), "://", "://ann:hush-nats@", 1))

@@ -13,6 +13,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -113,7 +115,7 @@ func TestDeadLettersOfARemovedSubscriptionAreNotThoseOfItsSuccessor(t *testing.T
 	o.await(old, "dead ls --subscriber mail")
 	o.AwaitStatus(old, outbox.StatusFailed)
 	stop()
-	if err := o.NewMesh().RemoveSubscription(t.Context(), "mail", mesh.RemoveOptions{Force: true}); err != nil {
+	if err := engine.Of(o.NewMesh()).Registry.RemoveSubscription(t.Context(), "mail", meshtype.RemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 	sub.Name = "mail-v2"

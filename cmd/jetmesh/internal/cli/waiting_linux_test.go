@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -42,7 +43,7 @@ func (o *operatedMesh) runService(name string, handle func(context.Context, mesh
 	for _, consumer := range consumers {
 		m.Handle(meshtest.Unordered(mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), handle)))
 	}
-	stop = o.Run(name, m.Run)
+	stop = o.Run(name, engine.Of(m).Run)
 	for _, consumer := range consumers {
 		o.await(consumer, "subs ls")
 	}
@@ -97,7 +98,7 @@ func TestViewsSayWhichHandlerRunsAndWhere(t *testing.T) {
 	sub.Timeout = time.Hour // one run lasts through all views
 	m := must(mesh.New(o.NC, mesh.Config{Service: "shop", Instance: "shop-1", Logger: o.Log}))(t)
 	m.Handle(sub)
-	o.Run("shop", m.Run)
+	o.Run("shop", engine.Of(m).Run)
 	o.await("mail", "subs ls")
 	e := meshtest.Event("mail")
 	e.AggregateType, e.AggregateID = "customer", "ann@example.com"

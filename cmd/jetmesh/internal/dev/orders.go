@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/examples/orders"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -47,7 +48,7 @@ func newOrdersExample(ctx context.Context, d *dev) (example, error) {
 
 func (o *ordersExample) consumer() string { return orders.Consumer }
 
-func (o *ordersExample) runHandlers(ctx context.Context) error { return o.mesh.Run(ctx) }
+func (o *ordersExample) runHandlers(ctx context.Context) error { return engine.Of(o.mesh).Run(ctx) }
 
 func (o *ordersExample) activity() int64 {
 	did := o.Stats()

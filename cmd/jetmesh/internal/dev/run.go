@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
@@ -38,14 +39,14 @@ func (d *dev) runComponents(ctx context.Context) error {
 	part(&servers, ctx, d.watchPostgres)
 	part(&servers, ctx, d.serveAdmin)
 	// Start the handlers first, so that their durable exists before the relay publishes.
-	part(&handlers, handling, d.bridgeMesh.Run)
+	part(&handlers, handling, engine.Of(d.bridgeMesh).Run)
 	part(&handlers, handling, d.example.runHandlers)
 	part(&handlers, handling, d.webhooks.Run)
 	part(&handlers, handling, command.Sweeper{Mesh: d.bridgeMesh, Logger: d.log}.Run)
 	for _, b := range d.branches {
 		part(&servers, ctx, b.admin.Run)
 		if b.handlers != nil {
-			part(&handlers, handling, b.handlers.Run)
+			part(&handlers, handling, engine.Of(b.handlers).Run)
 		}
 	}
 	err := d.awaitDurable(ctx)

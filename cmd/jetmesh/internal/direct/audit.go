@@ -8,24 +8,17 @@ import (
 	"os"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
-
-// auditing is implemented in admin/auditlog.go.
-var auditing = sibling.Admin.(interface {
-	Record(ctx context.Context, a *admin.Audit, e client.AuditEntry, action func() (refused bool, err error)) error
-	CopyAudit(ctx context.Context, m *mesh.Mesh, db *pgxpool.Pool, schema outbox.Schema) error
-})
 
 const reasonFlag = "reason"
 
@@ -41,7 +34,7 @@ func withReason(cmd *cobra.Command) *cobra.Command {
 func audited(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.AuditEntry, change func() error) error {
 	e.Actor = shellActor()
 	e.Reason = cmd.Flag(reasonFlag).Value.String()
-	return auditing.Record(ctx, admin.NewAudit(m), e, func() (refused bool, err error) {
+	return admin.NewAudit(m).Record(ctx, e, func() (refused bool, err error) {
 		markAudited(cmd)
 		err = change()
 		return isRefusal(err), err
@@ -71,7 +64,7 @@ func copyAudit(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh) {
 	pool, err := s.Pool(ctx, 1)
 	if err == nil {
 		defer pool.Close()
-		err = auditing.CopyAudit(ctx, m, pool, outbox.Schema(s.Schema))
+		err = admin.NewAudit(m).CopyTo(ctx, pool, outbox.Schema(s.Schema))
 	}
 	if err != nil {
 		m.Logger().Debug().Err(err).Msg("the audit log was not copied to Postgres")
@@ -97,7 +90,7 @@ func auditedIfPossible(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e 
 }
 
 func isRefusal(err error) bool {
-	for _, refusal := range []error{topics.ErrNotSubscribed, topics.ErrPurged, mesh.ErrNoSubscription, mesh.ErrInUse, outbox.ErrRelayWorks, upkeep.ErrNoOutbox, upkeep.ErrOutboxInUse} {
+	for _, refusal := range []error{topics.ErrNotSubscribed, topics.ErrPurged, mesh.ErrNoSubscription, meshtype.ErrInUse, outbox.ErrRelayWorks, upkeep.ErrNoOutbox, upkeep.ErrOutboxInUse} {
 		if errors.Is(err, refusal) {
 			return true
 		}

@@ -13,7 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
@@ -58,7 +58,7 @@ func toAPIError(err error) error {
 		return nil
 	case errors.Is(err, mesh.ErrNoSubscription), errors.Is(err, topics.ErrNotSubscribed):
 		return operate.NotFound(err.Error())
-	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.Is(err, outbox.ErrCopy),
+	case errors.Is(err, meshtype.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.Is(err, outbox.ErrCopy),
 		errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
 		return operate.Conflict(err.Error())
 	case errors.As(err, new(*mesh.FieldError)):
@@ -75,7 +75,7 @@ func toAPIError(err error) error {
 // database, before do can ask or report anything about its outdated rows.
 func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
 	return withUncheckedOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
-		if err := outboxaccess.Private.RefuseReplaced(ctx, op); err != nil {
+		if err := op.RefuseReplaced(ctx); err != nil {
 			return err
 		}
 		return do(ctx, op)

@@ -8,7 +8,6 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/pg/migrationfile"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/outbox"
 )
 
@@ -48,7 +47,7 @@ func newMigrateSQL(s *settings.Settings) *cobra.Command {
 }
 
 func writeMigrationFiles(cmd *cobra.Command, schema outbox.Schema, cfg migrationfile.Config) error {
-	source, err := outboxaccess.Private.MigrationSource(schema)
+	source, err := schema.MigrationSource()
 	if err != nil {
 		return err
 	}

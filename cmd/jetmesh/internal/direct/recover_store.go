@@ -13,6 +13,8 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -152,7 +154,7 @@ func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *setti
 
 // missingStreams returns the names of the streams that every mesh needs, and this one lacks.
 func missingStreams(ctx context.Context, m *mesh.Mesh) (names []string, err error) {
-	wrong, err := splitTopologyErrors(m.VerifyTopology(ctx, mesh.Topology{}))
+	wrong, err := splitTopologyErrors(engine.Of(m).Topology.VerifyTopology(ctx, mesh.Topology{}))
 	for _, e := range wrong {
 		if e.Missing {
 			names = append(names, e.Stream)
@@ -164,10 +166,10 @@ func missingStreams(ctx context.Context, m *mesh.Mesh) (names []string, err erro
 // createStreams creates the missing streams. It only warns of one that differs from t, since a `jetmesh serve` may have
 // made it with the default sizes.
 func createStreams(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, t mesh.Topology) error {
-	isMissing := func(e *mesh.TopologyError) bool { return e.Missing }
-	wrong, err := splitTopologyErrors(m.VerifyTopology(ctx, t))
+	isMissing := func(e *meshtype.TopologyError) bool { return e.Missing }
+	wrong, err := splitTopologyErrors(engine.Of(m).Topology.VerifyTopology(ctx, t))
 	if err == nil && slices.ContainsFunc(wrong, isMissing) {
-		applyErr := m.ApplyTopology(ctx, t)
+		applyErr := engine.Of(m).Topology.ApplyTopology(ctx, t)
 		wrong, err = splitTopologyErrors(applyErr)
 		if slices.ContainsFunc(wrong, isMissing) {
 			return applyErr
@@ -180,14 +182,14 @@ func createStreams(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, t mesh
 }
 
 // splitTopologyErrors separates the streams that are missing or differ from the other errors that err joins.
-func splitTopologyErrors(err error) (wrong []*mesh.TopologyError, rest error) {
+func splitTopologyErrors(err error) (wrong []*meshtype.TopologyError, rest error) {
 	joined, isJoined := err.(interface{ Unwrap() []error })
-	if !errors.As(err, new(*mesh.TopologyError)) {
+	if !errors.As(err, new(*meshtype.TopologyError)) {
 		return nil, err
 	}
 	if !isJoined {
-		one, _ := errors.AsType[*mesh.TopologyError](err)
-		return []*mesh.TopologyError{one}, nil
+		one, _ := errors.AsType[*meshtype.TopologyError](err)
+		return []*meshtype.TopologyError{one}, nil
 	}
 	for _, part := range joined.Unwrap() {
 		found, other := splitTopologyErrors(part)

@@ -12,9 +12,10 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/pg/pgrights"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -152,7 +153,7 @@ func (c *setupCall) migrate(ctx context.Context) error {
 }
 
 func refuseRunningHandlers(ctx context.Context, m *mesh.Mesh) error {
-	upgrade, err := meshaccess.Engine(m).Topology.PlanUpgrade(ctx)
+	upgrade, err := engine.Of(m).Topology.PlanUpgrade(ctx)
 	if err != nil {
 		return err
 	}
@@ -181,26 +182,26 @@ func (c *setupCall) grant() error {
 func (c *setupCall) applyStreams(ctx context.Context, m *mesh.Mesh) error {
 	states, err := c.streams.apply(ctx, m, false, nil)
 	count := map[string]int{}
-	var notable []mesh.StreamState
+	var notable []meshtype.StreamState
 	for _, st := range states {
 		count[st.State]++
-		if st.Note != "" || st.State != mesh.StreamCreated && st.State != mesh.StreamExists {
+		if st.Note != "" || st.State != meshtype.StreamCreated && st.State != meshtype.StreamExists {
 			notable = append(notable, st)
 		}
 	}
 	if len(states) > 0 {
 		changed := ""
-		if n := count[mesh.StreamChanged]; n > 0 {
+		if n := count[meshtype.StreamChanged]; n > 0 {
 			changed = quantity.Number(n) + " changed, "
 		}
-		say(c.out, "Streams: %s created, %s%s unchanged.", quantity.Number(count[mesh.StreamCreated]), changed, quantity.Number(count[mesh.StreamExists]))
+		say(c.out, "Streams: %s created, %s%s unchanged.", quantity.Number(count[meshtype.StreamCreated]), changed, quantity.Number(count[meshtype.StreamExists]))
 	}
 	for _, st := range notable {
 		var line strings.Builder
 		printStream(&line, st)
 		say(c.out, "%s", strings.TrimSpace(line.String()))
 	}
-	if count[mesh.StreamDiffers] > 0 {
+	if count[meshtype.StreamDiffers] > 0 {
 		return fmt.Errorf("%w; `jetmesh topology apply --change` alters replicas and sizes", streamsError(states, err))
 	}
 	return streamsError(states, err)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -26,14 +26,14 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 	if err := c.planStreams(ctx, m); err != nil {
 		return err
 	}
-	upgrade, err := meshaccess.Engine(m).Topology.PlanUpgrade(ctx)
+	upgrade, err := engine.Of(m).Topology.PlanUpgrade(ctx)
 	if err != nil {
 		return err
 	}
 	if upgrade.From < upgrade.To {
 		say(c.out, "Store:   would upgrade the data in NATS from version %d to %d.", upgrade.From, upgrade.To)
 	}
-	unconverted, err := meshaccess.Engine(m).Topology.Unconverted(ctx)
+	unconverted, err := engine.Of(m).Topology.Unconverted(ctx)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 
 // planOrder lists the subscribers that become ordered.
 func (c *setupCall) planOrder(ctx context.Context, m *mesh.Mesh) error {
-	names, err := meshaccess.Engine(m).Registry.Unordered(ctx)
+	names, err := engine.Of(m).Registry.Unordered(ctx)
 	names = slices.DeleteFunc(names, func(name string) bool { return name == command.BridgeConsumer })
 	if len(names) > 0 {
 		say(c.out, "Order:   these subscribers become ordered, unless their code says Unordered or is a webhook handler: %s.", strings.Join(names, ", "))
@@ -114,7 +114,7 @@ func (c *setupCall) planStreams(ctx context.Context, m *mesh.Mesh) error {
 	if err != nil {
 		return err
 	}
-	missing, differing, err := meshaccess.Engine(m).Topology.PlanStreams(ctx, t)
+	missing, differing, err := engine.Of(m).Topology.PlanStreams(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (c *setupCall) planStreams(ctx context.Context, m *mesh.Mesh) error {
 }
 
 func (c *setupCall) planReplicas(ctx context.Context, m *mesh.Mesh) error {
-	plan, err := meshaccess.Engine(m).Topology.PlanReplication(ctx)
+	plan, err := engine.Of(m).Topology.PlanReplication(ctx)
 	if err != nil || len(plan.Streams) == 0 {
 		return err
 	}

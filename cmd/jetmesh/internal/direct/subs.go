@@ -20,9 +20,9 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -44,7 +44,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 	onlyHealth := cmd.Flags().Bool(remote.HealthFlag, false, "in a pipe, print only the health, in the same columns and JSON with and without a NATS URL")
 	settings.CommandLineOnly(cmd, remote.HealthFlag)
 	return withNATSOrAPI(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
-		list, err := m.Subscriptions(ctx)
+		list, err := engine.Of(m).Registry.Subscriptions(ctx)
 		if err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 }
 
 // readHealth also asks Postgres, if it is given, for postponed events and the errors of processes that cannot reach NATS.
-func readHealth(ctx context.Context, s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, subs []mesh.SubscriptionState) *subhealth.Facts {
+func readHealth(ctx context.Context, s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, subs []meshtype.SubscriptionState) *subhealth.Facts {
 	from := subhealth.Sources{Mesh: m, Schema: outbox.Schema(s.Schema), DB: optionalPool(ctx, s)}
 	if from.DB != nil {
 		defer from.DB.Close()
@@ -116,12 +116,12 @@ func optionalPool(ctx context.Context, s *settings.Settings) *pgxpool.Pool {
 }
 
 type subscriptionWithHealth struct {
-	mesh.SubscriptionState
+	meshtype.SubscriptionState
 	Health client.SubscriptionHealth `json:"health"`
 }
 
 // stateOf describes a subscription's state in a few words.
-func stateOf(s mesh.SubscriptionState) string {
+func stateOf(s meshtype.SubscriptionState) string {
 	switch {
 	case s.Queue != nil && s.Queue.PausedUntil.After(time.Now()):
 		return "paused until " + s.Queue.PausedUntil.UTC().Format(time.RFC3339)
@@ -160,19 +160,19 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		sub, err := meshaccess.Engine(m).Registry.Destination(ctx, name)
+		sub, err := engine.Of(m).Registry.Destination(ctx, name)
 		if err != nil {
 			return err
 		}
-		var blocked []mesh.BlockedKey
+		var blocked []meshtype.BlockedKey
 		if sub.Durable != nil && sub.Durable.Ordered {
-			if blocked, err = m.Blocked(ctx, sub.Name); err != nil {
+			if blocked, err = engine.Of(m).Ledger.Blocked(ctx, sub.Name); err != nil {
 				return err
 			}
 		}
-		related := []mesh.SubscriptionState{sub}
+		related := []meshtype.SubscriptionState{sub}
 		if subhealth.IsWebhooks(&sub) { // it depends on routers and other endpoints
-			if related, err = m.Subscriptions(ctx); err != nil {
+			if related, err = engine.Of(m).Registry.Subscriptions(ctx); err != nil {
 				return err
 			}
 		}
@@ -217,7 +217,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 }
 
 // printSubscription is `subs show` in a pipe.
-func printSubscription(t *operate.Table, sub mesh.SubscriptionState, sources []string, health *client.SubscriptionHealth) {
+func printSubscription(t *operate.Table, sub meshtype.SubscriptionState, sources []string, health *client.SubscriptionHealth) {
 	t.Field("name", sub.Name)
 	t.Field("kind", sub.Kind)
 	t.Field("consumers", strings.Join(sub.Consumers, ", "))
@@ -231,7 +231,7 @@ func printSubscription(t *operate.Table, sub mesh.SubscriptionState, sources []s
 }
 
 // showPosition adds a subscription's durable and checkpoint.
-func showPosition(t *operate.Table, sub mesh.SubscriptionState) {
+func showPosition(t *operate.Table, sub meshtype.SubscriptionState) {
 	line := func(name string, format string, args ...any) { t.Field(name, fmt.Sprintf(format, args...)) }
 	piped := func(name string, format string, args ...any) {
 		t.Field(name, operate.DualText{Piped: fmt.Sprintf(format, args...)})
@@ -260,7 +260,7 @@ func showPosition(t *operate.Table, sub mesh.SubscriptionState) {
 }
 
 func newSubsRemove(s *settings.Settings) *cobra.Command {
-	var o mesh.RemoveOptions
+	var o meshtype.RemoveOptions
 	var yes bool
 	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscriber, and free its name", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Remove a subscriber, and free its name.
@@ -275,7 +275,7 @@ handled. If its code runs again, it starts as a new tap does.
 If another service is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				sub, err := m.Subscription(ctx, args[0])
+				sub, err := engine.Of(m).Registry.Subscription(ctx, args[0])
 				if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
 				}
@@ -299,9 +299,9 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 						return err
 					}
 				}
-				var done mesh.Ended
+				var done meshtype.Ended
 				err = auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "removeSubscription", Target: args[0]}, func() (err error) {
-					done, err = m.EndSubscription(ctx, args[0], o)
+					done, err = engine.Of(m).Registry.EndSubscription(ctx, args[0], o)
 					return err
 				})
 				if err != nil {
@@ -326,11 +326,11 @@ If another service is to take over, use jetmesh subs move: after rm it would get
 }
 
 // tappedBy returns the subscribers whose events a tap gets copies of. Any other subscription has none.
-func tappedBy(ctx context.Context, m *mesh.Mesh, sub *mesh.SubscriptionState) (sources []string, err error) {
+func tappedBy(ctx context.Context, m *mesh.Mesh, sub *meshtype.SubscriptionState) (sources []string, err error) {
 	if sub.Queue != nil || sub.Floor != nil && sub.Floor.RenamedTo != "" {
 		return nil, nil
 	}
-	all, err := meshaccess.Engine(m).Registry.Taps(ctx)
+	all, err := engine.Of(m).Registry.Taps(ctx)
 	for _, consumer := range sub.Consumers {
 		if t := all[consumer]; len(t.Types) > 0 {
 			sources = append(sources, t.Source)
@@ -339,7 +339,7 @@ func tappedBy(ctx context.Context, m *mesh.Mesh, sub *mesh.SubscriptionState) (s
 	return sources, err
 }
 
-func removalOfTap(sub *mesh.SubscriptionState, sources []string) string {
+func removalOfTap(sub *meshtype.SubscriptionState, sources []string) string {
 	text := "The relay stops copying the events of " + strings.Join(sources, ", ") + " for it, and skips its unhandled copies."
 	if endpoints.IsRouter(sub) {
 		text += "\nWebhook endpoints are not sent these events."
@@ -368,12 +368,12 @@ Prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 					}
 					defer pool.Close()
 					op.DB = pool
-					if err := cmp.Or(op.Schema.RefuseCopy(ctx, pool), outboxaccess.Private.RefuseReplaced(ctx, op)); err != nil {
+					if err := cmp.Or(op.Schema.RefuseCopy(ctx, pool), op.RefuseReplaced(ctx)); err != nil {
 						return err
 					}
 				}
 				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "renameSubscription", Target: args[0], TargetName: args[0] + " to " + args[1]}, func() (err error) {
-					return m.RenameSubscription(ctx, args[0], args[1], force)
+					return engine.Of(m).Registry.RenameSubscription(ctx, args[0], args[1], force)
 				})
 				if err != nil {
 					return err
@@ -397,7 +397,7 @@ Prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 
 // adviceOnTapName says how the code declares a tap whose consumers have a former name. After an error it says nothing.
 func adviceOnTapName(ctx context.Context, m *mesh.Mesh, name string) []string {
-	sub, _ := m.Subscription(ctx, name)
+	sub, _ := engine.Of(m).Registry.Subscription(ctx, name)
 	sources, _ := tappedBy(ctx, m, &sub)
 	if !slices.ContainsFunc(sources, func(source string) bool { return !slices.Contains(sub.Consumers, taps.Consumer(name, source)) }) {
 		return nil
@@ -406,7 +406,7 @@ func adviceOnTapName(ctx context.Context, m *mesh.Mesh, name string) []string {
 }
 
 func newSubsFilter(s *settings.Settings) *cobra.Command {
-	var o mesh.RefilterOptions
+	var o meshtype.RefilterOptions
 	var consumers []string
 	cmd := &cobra.Command{Use: "filter NAME --subscribers A,B", Short: "Change the subscribers whose events one set of handlers takes", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Change the subscribers whose events one set of handlers takes. NAME is its Subscription.Name.
@@ -426,7 +426,7 @@ To pass a subscriber to other handlers, use jetmesh subs move: it repeats and sk
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				var again uint64
 				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "filterSubscription", Target: args[0], TargetName: args[0] + " to " + strings.Join(consumers, ", ")}, func() (err error) {
-					again, err = m.RefilterSubscription(ctx, args[0], consumers, o)
+					again, err = engine.Of(m).Registry.RefilterSubscription(ctx, args[0], consumers, o)
 					return err
 				})
 				if err != nil {

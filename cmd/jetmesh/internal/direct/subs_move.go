@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -121,7 +122,7 @@ for independent jobs. The order that you set stays until the subscriber's code a
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "setSubscription", Target: args[0], TargetName: args[0] + ": it " + strings.Join(now, " and ")}, func() (err error) {
-					return m.SetSubscription(ctx, args[0], to, wait)
+					return engine.Of(m).Registry.SetSubscription(ctx, args[0], to, wait)
 				})
 				if err != nil {
 					return err

@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
@@ -55,7 +55,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				return settings.NewUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
 			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
-				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && slices.Contains(sub.Consumers, consumer) && !owner {
+				if sub, err := engine.Of(op.Mesh).Registry.Subscription(ctx, args[0]); err == nil && slices.Contains(sub.Consumers, consumer) && !owner {
 					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
 				}
 				var dbs extraDatabases
@@ -65,10 +65,9 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 					return dbs.err
 				}
 				var done outbox.Refilled
-				var sentEarlier int
 				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))
 				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "refillSubscription", Target: args[0], TargetName: what}, func() (err error) {
-					done, sentEarlier, err = outboxaccess.Private.Refill(ctx, op, args[0], consumer, since, until, opts)
+					done, err = op.Refill(ctx, args[0], consumer, since, until, opts)
 					return err
 				})
 				if err == nil || done != (outbox.Refilled{}) {
@@ -78,8 +77,8 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				if err != nil {
 					return err
 				}
-				if sentEarlier > 0 {
-					fmt.Fprintf(cmd.ErrOrStderr(), "%d of these events had been sent before --from, and handled after it\n", sentEarlier)
+				if done.SentEarlier > 0 {
+					fmt.Fprintf(cmd.ErrOrStderr(), "%d of these events had been sent before --from, and handled after it\n", done.SentEarlier)
 				}
 				defer nameOtherOutboxes(ctx, cmd.ErrOrStderr(), op, "Repeat the command in each that writes for "+consumer+".")
 				switch oldest, err := op.KeptSince(ctx, consumer); {

@@ -12,10 +12,11 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -61,7 +62,7 @@ func countRows(ctx context.Context, s *settings.Settings, m *mesh.Mesh, runs []r
 	if err != nil {
 		return nil
 	}
-	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+	readers, err := engine.Of(m).Registry.OutcomeReaders(ctx)
 	if err != nil || slices.ContainsFunc(readers, func(r registry.OutcomeReader) bool { return !own.Owns(r.Source) }) {
 		return nil
 	}
@@ -77,17 +78,17 @@ func countRows(ctx context.Context, s *settings.Settings, m *mesh.Mesh, runs []r
 	return new(subview.NewRowCounts(counts, uncopied))
 }
 
-func (v *serviceView) describe(sub *mesh.SubscriptionState) client.Subscription {
+func (v *serviceView) describe(sub *meshtype.SubscriptionState) client.Subscription {
 	health := v.facts.Of(sub)
 	d := subview.WithProcesses(subview.Of(sub, nil), v.bySubscription)
 	d.Health = subview.Health(health)
 	d.Service = v.facts.ServiceOf(sub)
 	d.Running = subview.RunningHandlers(v.runs, sub.Name)
-	if sub.Kind == mesh.KindOwner && v.rows != nil {
+	if sub.Kind == meshtype.KindOwner && v.rows != nil {
 		d.States = v.rows.States(sub.Consumers, v.processes)
 		return d
 	}
-	v.estimated = v.estimated || sub.Kind == mesh.KindOwner
+	v.estimated = v.estimated || sub.Kind == meshtype.KindOwner
 	failures := v.facts.Failures[sub.Name]
 	retryingInNATS := failures.Retrying - failures.Postponed
 	counts := client.Counts{Waiting: max(health.Waiting-retryingInNATS, 0), Retrying: health.Retrying, Exhausted: health.Exhausted}

@@ -22,6 +22,8 @@ import (
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -125,7 +127,7 @@ func (c *supportCollector) fromNATS(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	letters, _, err := m.DeadLetters(ctx, mesh.DeadFilter{}, maxSupportErrors, "")
+	letters, _, err := engine.Of(m).DeadLetters.DeadLetters(ctx, meshtype.DeadFilter{}, maxSupportErrors, "")
 	for _, d := range letters {
 		c.addError(lastError{"dead letter of " + d.Subscription, d.DiedAt, d.ID, d.Consumer, d.Type, d.ErrorCode, d.ErrorMessage})
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
@@ -33,7 +34,7 @@ types that NATS has for its handlers or webhook endpoints. The numbers are a few
 				if err != nil {
 					return err
 				}
-				subs, _ := op.Mesh.Subscriptions(ctx) // without them, the health is unknown
+				subs, _ := engine.Of(op.Mesh).Registry.Subscriptions(ctx) // without them, the health is unknown
 				facts := readHealth(ctx, s, cmd, op.Mesh, subs)
 				health := facts.Subscribers(subs, topicListeners(ctx, op.Mesh, facts))
 				if output == "json" {

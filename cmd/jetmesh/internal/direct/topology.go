@@ -16,9 +16,10 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -96,7 +97,7 @@ Relays and handlers only check that the streams exist.`,
 				for _, st := range states {
 					printStream(cmd.OutOrStdout(), st)
 				}
-				if !change && slices.ContainsFunc(states, func(st mesh.StreamState) bool { return st.State == mesh.StreamDiffers }) {
+				if !change && slices.ContainsFunc(states, func(st meshtype.StreamState) bool { return st.State == meshtype.StreamDiffers }) {
 					return fmt.Errorf("%w; --change alters replicas and sizes", streamsError(states, err))
 				}
 				return streamsError(states, err)
@@ -111,15 +112,15 @@ Relays and handlers only check that the streams exist.`,
 }
 
 // apply creates the missing streams, and replicates those that were given no number. With change, it also alters the existing ones.
-func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, sizes map[string]int64) (states []mesh.StreamState, err error) {
+func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, sizes map[string]int64) (states []meshtype.StreamState, err error) {
 	t, err := f.resolve(ctx, m)
 	if err != nil {
 		return nil, err
 	}
 	if change {
-		states, err = m.ChangeStreams(ctx, t, sizes)
+		states, err = engine.Of(m).Topology.ChangeStreams(ctx, t, sizes)
 	} else {
-		states, err = meshaccess.Engine(m).Topology.ApplyTopology(ctx, t)
+		states, err = engine.Of(m).Topology.Apply(ctx, t)
 	}
 	if change && errors.As(err, new(*mesh.FieldError)) {
 		return nil, settings.NewUsageError(err)
@@ -127,22 +128,22 @@ func (f *streamFlags) apply(ctx context.Context, m *mesh.Mesh, change bool, size
 	if err != nil {
 		return states, err
 	}
-	var replicated []mesh.StreamState
+	var replicated []meshtype.StreamState
 	if t.Replicas == 0 {
-		replicated, err = meshaccess.Engine(m).Topology.Replicate(ctx)
+		replicated, err = engine.Of(m).Topology.Replicate(ctx)
 	}
 	return mergeStates(states, replicated), err
 }
 
 // mergeStates adds the changes and notes of more to the states of the same streams.
-func mergeStates(states, more []mesh.StreamState) []mesh.StreamState {
+func mergeStates(states, more []meshtype.StreamState) []meshtype.StreamState {
 	for _, other := range more {
-		i := slices.IndexFunc(states, func(st mesh.StreamState) bool { return st.Stream == other.Stream })
+		i := slices.IndexFunc(states, func(st meshtype.StreamState) bool { return st.Stream == other.Stream })
 		if i < 0 {
 			states = append(states, other)
 			continue
 		}
-		if states[i].State == mesh.StreamExists {
+		if states[i].State == meshtype.StreamExists {
 			states[i].State = other.State
 		}
 		states[i].Note = strings.TrimPrefix(states[i].Note+"; "+other.Note, "; ")
@@ -150,7 +151,7 @@ func mergeStates(states, more []mesh.StreamState) []mesh.StreamState {
 	return states
 }
 
-func printStream(w io.Writer, st mesh.StreamState) {
+func printStream(w io.Writer, st meshtype.StreamState) {
 	switch {
 	case st.Err != nil:
 		fmt.Fprintf(w, "%-8s %s: %s\n", st.State, st.Stream, streamProblem(st.Err))
@@ -163,7 +164,7 @@ func printStream(w io.Writer, st mesh.StreamState) {
 
 // divide sets the sizes in t to shares of total.
 func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology) error {
-	if err := m.CheckServer(ctx); err != nil {
+	if err := engine.Of(m).Topology.CheckServer(ctx); err != nil {
 		return err
 	}
 	limits, err := natsconn.Of(m.JetStream()).AccountLimits(ctx)
@@ -183,14 +184,14 @@ func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology) er
 }
 
 // streamsError replaces err's text with a count of the faulty streams, whose details were already printed.
-func streamsError(states []mesh.StreamState, err error) error {
+func streamsError(states []meshtype.StreamState, err error) error {
 	wrong, verdict := 0, "are misconfigured"
 	for _, st := range states {
 		if st.Err == nil {
 			continue
 		}
 		wrong++
-		if _, differs := errors.AsType[*mesh.TopologyError](st.Err); !differs {
+		if _, differs := errors.AsType[*meshtype.TopologyError](st.Err); !differs {
 			verdict = "have failed"
 		}
 	}
@@ -202,7 +203,7 @@ func streamsError(states []mesh.StreamState, err error) error {
 
 // streamProblem shortens an error to one line. For a stream with the wrong settings, it lists the differences.
 func streamProblem(err error) string {
-	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !differs.Missing {
+	if differs := (*meshtype.TopologyError)(nil); errors.As(err, &differs) && !differs.Missing {
 		return strings.Join(differs.Fields, "; ")
 	}
 	return strings.TrimPrefix(err.Error(), "mesh: ")

@@ -11,7 +11,6 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -84,7 +83,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 			defer pool.Close()
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				op := outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)}
-				if err := outboxaccess.Private.RefuseReplaced(ctx, op); err != nil {
+				if err := op.RefuseReplaced(ctx); err != nil {
 					return toAPIError(err)
 				}
 				all, failed := 0, 0

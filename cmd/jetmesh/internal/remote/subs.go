@@ -15,8 +15,8 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/mesh"
 )
 
 var subscriptionResource = resource{noun: "subscription", command: "subs", id: "NAME"}
@@ -160,7 +160,7 @@ func listHealth(c *adminCall) error {
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
 		if e.Queued {
-			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindQueue, Exists: true, Health: e.Health,
+			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: meshtype.KindQueue, Exists: true, Health: e.Health,
 				Counts: e.Counts, States: statesOfEndpoint(&e), EventTypes: []string{typesCell(&e).Terminal}})
 		}
 	}

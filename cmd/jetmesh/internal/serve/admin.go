@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -86,7 +87,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 		return nc, err
 	}
 	// The API starts before NATS is connected, so that it can report the outage.
-	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
+	return engine.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleAdmin, Logger: log})
 		if err != nil {
 			return s.Explain(err)

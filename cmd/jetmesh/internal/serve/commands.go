@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -16,7 +17,7 @@ import (
 func runCommands(ctx context.Context, s *settings.Settings, r *roleSet, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return monitor.connect(ctx, own, roleCommands, log) }
-	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
+	return engine.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleHandler, Logger: log})
 		if err != nil {
 			return s.Explain(err)
@@ -40,7 +41,7 @@ func runCommands(ctx context.Context, s *settings.Settings, r *roleSet, topology
 				log.Debug().Err(err).Msg("sweep commands") // the connection is closed; m.Run reports that
 			}
 		})
-		err = m.Run(ctx)
+		err = engine.Of(m).Run(ctx)
 		end()
 		sweeping.Wait()
 		return err

@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -18,7 +18,7 @@ import (
 func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleRelay, "")
 	connect := func() (*nats.Conn, error) { return monitor.connect(ctx, own, roleRelay, log) }
-	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
+	return engine.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		relay, m, err := NewRelay(ctx, s, pool, nc, topology, cfg, log)
 		if err != nil {
 			return err
@@ -41,7 +41,7 @@ func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc 
 		return nil, nil, s.Explain(err)
 	}
 	if s.Tune != nil {
-		s.Tune(&meshaccess.Engine(m).Bus.Tuning)
+		s.Tune(&engine.Of(m).Bus.Tuning)
 	}
 	if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 		return nil, nil, s.Explain(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
@@ -34,7 +35,7 @@ func TestStartingRelayRepeatsAnUnansweredCreationOfAStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.VerifyTopology(t.Context(), small); err != nil || !log.Has("cannot create or check the streams yet") {
+	if err := engine.Of(m).Topology.VerifyTopology(t.Context(), small); err != nil || !log.Has("cannot create or check the streams yet") {
 		t.Errorf("the streams: %v; the log: %s", err, &log)
 	}
 }

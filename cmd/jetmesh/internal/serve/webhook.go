@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
@@ -90,7 +91,7 @@ func (w *Webhooks) Run(ctx context.Context) error {
 	defer end()
 	ran := make(chan error, 1)
 	go func() { defer end(); ran <- w.runner.Run(ctx) }()
-	err := w.configuredMesh.Run(ctx)
+	err := engine.Of(w.configuredMesh).Run(ctx)
 	end()
 	return errors.Join(err, <-ran)
 }
@@ -102,7 +103,7 @@ func runWebhook(ctx context.Context, s *settings.Settings, r *roleSet, topology 
 		return err
 	}
 	connect := func() (*nats.Conn, error) { return monitor.connect(ctx, own, roleWebhook, log) }
-	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
+	return engine.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		senders, err := NewWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
 		if err != nil {
 			return err

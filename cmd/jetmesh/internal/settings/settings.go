@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -71,8 +71,8 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 	} else if errors.As(err, &fieldErr) {
 		errs = append(errs, fmt.Errorf("%s %s", s.Origin("prefix"), fieldErr.Reason))
 	}
-	if errors.As(check.Domain(s.NATS.Domain), &fieldErr) {
-		errs = append(errs, fmt.Errorf("%s %s", s.Origin("nats-domain"), fieldErr.Reason))
+	if reason := bounds.BadDomain(s.NATS.Domain); reason != "" {
+		errs = append(errs, fmt.Errorf("%s %s", s.Origin("nats-domain"), reason))
 	}
 	if err := outbox.Schema(s.Schema).Check(); err != nil {
 		errs = append(errs, fmt.Errorf("%s %s", s.Origin("schema"), strings.TrimPrefix(err.Error(), "outbox: schema ")))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -77,7 +78,7 @@ func TestSoakChangeIsInterruptedAtEachWrite(t *testing.T) {
 			if len(cuts) < 20 {
 				t.Error("the pattern misses writes")
 			}
-			s, err := c.Admin.Subscription(t.Context(), mv.To)
+			s, err := engine.Of(c.Admin).Registry.Subscription(t.Context(), mv.To)
 			c.Check(err)
 			c.Deploy("new", clitest.ServiceCode{Name: mv.To, Consumers: strings.Join(s.Consumers, ",")})
 			c.EachOnce()
@@ -102,7 +103,7 @@ func TestSoakChangesOnTheWayToACluster(t *testing.T) {
 	t.Cleanup(c.NC.Close)
 	c.Admin, err = mesh.New(c.NC, mesh.Config{Logger: c.Log})
 	c.Check(err)
-	c.Check(c.Admin.VerifyTopology(t.Context(), mesh.Topology{Replicas: 3}))
+	c.Check(engine.Of(c.Admin).Topology.VerifyTopology(t.Context(), mesh.Topology{Replicas: 3}))
 	c.Relay(outbox.RelayConfig{})
 	c.Deploy("moved", code)
 	c.Works("moved")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -95,7 +96,7 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.Traffic("mail")
 	var calls atomic.Int64
 	fax := mesh.Handle(mesh.RawRoute("fax", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { calls.Add(1); return nil })
-	c.Check(c.Admin.Place(t.Context(), meshtest.Unordered(fax)))
+	c.Check(engine.Of(c.Admin).Place(t.Context(), meshtest.Unordered(fax)))
 	kept := meshtest.Event("fax")
 	kept.Type = "order.paid"
 	for _, w := range c.Write(meshtest.Event("fax"), meshtest.Event("fax"), kept) {

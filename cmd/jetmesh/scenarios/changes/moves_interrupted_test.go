@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -74,8 +76,8 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	}
 
 	interruptAt("$KV.mesh-floors.assignment.mail")
-	refused(c.Admin.ResumeSubscription(t.Context(), "mail"))
-	refused(c.Admin.EndSubscription(t.Context(), "mail", mesh.RemoveOptions{Force: true}))
+	refused(engine.Of(c.Admin).Registry.ResumeSubscription(t.Context(), "mail"))
+	refused(engine.Of(c.Admin).Registry.EndSubscription(t.Context(), "mail", meshtype.RemoveOptions{Force: true}))
 	c.Jetmesh(operate.ExitConflict, "copied notes to schema events", "subs", "move", "mail", "mailer") // as doctor prints it
 	c.Works("old")
 
@@ -93,7 +95,7 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	c.Check(err)
 	// Place ignores assignments, as a process of release 0.1 does.
 	next := clitest.ServiceCode{Name: "mailer", Consumers: "mail", Inbox: theirs}
-	c.Check(c.Admin.Place(t.Context(), c.Subscriptions("early", next)...))
+	c.Check(engine.Of(c.Admin).Place(t.Context(), c.Subscriptions("early", next)...))
 	if !durable(c, "mailer").Paused {
 		t.Error("a process that starts during the move would handle the whole stream again")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
@@ -257,7 +258,7 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	_, stopBridge := c.Handle(command.Bridge(commands()))
 	c.Traffic("mail")
 	c.Failing("mail")
-	c.Check(c.Admin.Place(t.Context(), tap))
+	c.Check(engine.Of(c.Admin).Place(t.Context(), tap))
 	large := meshtest.Event("mail") // several chunks of a snapshot
 	noise := make([]byte, 200_000)
 	rand.Read(noise)

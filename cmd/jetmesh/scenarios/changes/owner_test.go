@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -42,7 +43,7 @@ func TestChangeRenameOfAnOrderedOwner(t *testing.T) {
 	early, err := mesh.New(c.NC, mesh.Config{Logger: c.Log})
 	c.Check(err)
 	early.Handle(c.Subscriptions("early", next)...)
-	err = early.Run(t.Context())
+	err = engine.Of(early).Run(t.Context())
 	for _, advice := range []string{"name the subscription mail;", "mesh.Tap", "`jetmesh subs move mail mailer --subscribers mail`"} {
 		if err == nil || !strings.Contains(err.Error(), advice) {
 			t.Errorf("the error of a second owner lacks %q: %v", advice, err)
@@ -51,7 +52,7 @@ func TestChangeRenameOfAnOrderedOwner(t *testing.T) {
 
 	c.Jetmesh(exitOK, "mailer now owns mail", "subs", "move", "mail", "mailer", "--no-inbox")
 	c.Jetmesh(exitOK, "nothing to do", "subs", "move", "mail", "mailer", "--no-inbox")
-	if rec, _, err := c.Admin.Record(t.Context(), "mailer", bad); err != nil || rec == nil || rec.RetryCount == 0 {
+	if rec, _, err := engine.Of(c.Admin).Ledger.Record(t.Context(), "mailer", bad); err != nil || rec == nil || rec.RetryCount == 0 {
 		t.Errorf("the failure record under the new name: %+v, %v", rec, err)
 	}
 	before := c.Lookup(c.By, "old")
@@ -176,7 +177,7 @@ func TestChangeWaitsForARunningHandlerAndKeepsAPause(t *testing.T) {
 		t.Error("a refused move has left the durable paused")
 	}
 	until := time.Now().Add(time.Hour)
-	_, err := c.Admin.PauseSubscription(t.Context(), "mail", until)
+	_, err := engine.Of(c.Admin).Registry.PauseSubscription(t.Context(), "mail", until, "")
 	c.Check(err)
 	release()
 	c.Jetmesh(exitOK, "0 unsettled events", "subs", "move", "mail", "mailer", "--no-inbox")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -27,7 +28,7 @@ func searchTap(c *clitest.ChangingMesh, types ...string) (stop func()) {
 		s.Start.New = true
 		subs = append(subs, mesh.Tap("search", s))
 	}
-	c.Check(c.Admin.Place(c.T.Context(), subs...))
+	c.Check(engine.Of(c.Admin).Place(c.T.Context(), subs...))
 	_, stop = c.Handle(subs...)
 	return stop
 }
@@ -41,7 +42,7 @@ func awaitEffects(c *clitest.ChangingMesh, id string, n int) {
 func awaitAnswered(c *clitest.ChangingMesh, n uint64) {
 	c.T.Helper()
 	meshtest.Await(c.T, "the tap to answer the messages", func() bool {
-		s, err := c.Admin.Subscription(c.T.Context(), "search")
+		s, err := engine.Of(c.Admin).Registry.Subscription(c.T.Context(), "search")
 		return err == nil && s.Durable != nil && s.Durable.Deliveries >= n && s.Durable.Lag() == 0
 	})
 }
@@ -91,7 +92,7 @@ func TestRefillOfATapMadeWithOnceForgetsNotes(t *testing.T) {
 				}
 				return c.Effect("search", d)
 			}))
-			c.Check(c.Admin.Place(t.Context(), tap))
+			c.Check(engine.Of(c.Admin).Place(t.Context(), tap))
 			c.Handle(tap)
 			ids := []string{c.WriteOne("mail", "order.created", "1"), c.WriteOne("mail", "order.created", "late")}
 			c.WriteOne("mail", "order.created", "dead")
@@ -129,7 +130,7 @@ func TestRefillOfATapMadeWithOnceForgetsNotes(t *testing.T) {
 func TestRefillOfAnOrderedTapWarns(t *testing.T) {
 	c := clitest.NewChangingMesh(t)
 	tap := mesh.Tap("search", c.Subscriptions("search", clitest.ServiceCode{Consumers: "mail", Ordered: true})[0])
-	c.Check(c.Admin.Place(t.Context(), tap))
+	c.Check(engine.Of(c.Admin).Place(t.Context(), tap))
 	c.Handle(tap)
 	c.WriteOne("mail", "order.created", "1")
 	c.AwaitCount(outbox.StatusDispatched, 2) // with the tap's copy

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
@@ -105,7 +106,7 @@ func TestApplyCreatesNothingWithoutRoomAndNamesASizeThatFits(t *testing.T) {
 			t.Parallel()
 			c := startOperated(t, 1, longLogins, tiers)
 			refusal := c.expect(t, exitFailure, "has room for 1073741824", "topology", "apply")
-			if n := len(must(c.mesh(t, mesh.RoleAdmin, mesh.Config{}).Streams(t.Context()))(t)); n != 0 {
+			if n := len(must(engine.Of(c.mesh(t, mesh.RoleAdmin, mesh.Config{})).Topology.Streams(t.Context()))(t)); n != 0 {
 				t.Fatalf("got %d streams after the refusal, want none", n)
 			}
 			total := regexp.MustCompile(`--total-bytes \d+`).FindString(refusal)[len("--total-bytes "):]

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -73,7 +75,7 @@ func drillMain(url, down string) error {
 	})
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	m.Handle(sub)
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }
 
 // startProcess starts a process that ends with the test, and returns what it prints.
@@ -166,8 +168,8 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 	if len(attempts) != 1 || attempts[0].ErrorMessage != "the ledger is down" || attempts[0].Generation != 0 {
 		t.Errorf("want one failed attempt in generation 0, got %+v", attempts)
 	}
-	rec, _, err := m.Record(t.Context(), "orders", id)
-	if err != nil || rec.Status != mesh.RecordDispatched || rec.RetryCount != 1 || rec.Generation != 1 || rec.DecidedBy != "ada" || rec.Reason != "the ledger is back" {
+	rec, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", id)
+	if err != nil || rec.Status != meshtype.RecordDispatched || rec.RetryCount != 1 || rec.Generation != 1 || rec.DecidedBy != "ada" || rec.Reason != "the ledger is back" {
 		t.Fatalf("want a dispatched record in generation 1 with ada's reason, got %+v, %v", rec, err)
 	}
 	if len(rec.Attempts) != 2 || rec.Attempts[0].ErrorMessage != "the ledger is down" || rec.Attempts[1].ErrorCode != "" ||

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -41,7 +42,7 @@ func startLeafOfCluster(t *testing.T) (hub, leaf companyNATS) {
 	meshtest.Await(t, "the cluster to create the streams", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		return admin.ApplyTopology(ctx, topology) == nil
+		return engine.Of(admin).Topology.ApplyTopology(ctx, topology) == nil
 	})
 	s := startNATS(t, fmt.Sprintf(`server_name: leaf
 		leafnodes { remotes: [{url: "nats://127.0.0.1:%d"}] }`, link))
@@ -67,7 +68,7 @@ func TestEventsThatFitALeafNodeOfAClusterAreNotTakenForTooLarge(t *testing.T) {
 			discards.Add(1)
 		}
 	}))(t)
-	if err := atHub.Place(t.Context(), l.subscription(nil)); err != nil {
+	if err := engine.Of(atHub).Place(t.Context(), l.subscription(nil)); err != nil {
 		t.Fatal(err)
 	}
 	l.relay(l.hub)

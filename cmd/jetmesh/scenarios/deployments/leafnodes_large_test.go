@@ -22,6 +22,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -97,7 +99,7 @@ func (l *linkedMesh) subscription(fail error) mesh.Subscription {
 func (l *linkedMesh) handle(at companyNATS, sub mesh.Subscription) (stop func()) {
 	m := at.mesh(l.t, mesh.RoleHandler, mesh.Config{})
 	m.Handle(sub)
-	return l.Run("handlers", m.Run)
+	return l.Run("handlers", engine.Of(m).Run)
 }
 
 func sized(bytes int) mesh.Event {
@@ -115,7 +117,7 @@ func TestRedeliveryTooLargeForALeafNodeFails(t *testing.T) {
 	l := startLinked(t, "8MB", "1MB")
 	l.relay(l.hub)
 	atHub := l.hub.mesh(t, mesh.RoleHandler, mesh.Config{})
-	if err := atHub.Place(t.Context(), l.subscription(nil)); err != nil {
+	if err := engine.Of(atHub).Place(t.Context(), l.subscription(nil)); err != nil {
 		t.Fatal(err)
 	}
 	first, second := l.write(2<<20), l.write(2<<20)
@@ -143,7 +145,7 @@ func TestStartingProcessComparesTheLimitsOfLeafNodeAndHub(t *testing.T) {
 			_, leaf, _ := startLeafOf(t, "max_payload: 2MB", hubDomain, "max_payload: "+leafLimit, "hub")
 			var log output
 			m := must(mesh.New(leaf.mesh(t, mesh.RoleRelay, mesh.Config{}).Conn(), mesh.Config{Domain: "hub", Logger: zerolog.New(&log).Level(zerolog.WarnLevel)}))(t)
-			if err := m.EnsureTopology(t.Context()); err != nil {
+			if err := engine.Of(m).Topology.EnsureTopology(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if got := log.String(); !strings.Contains(got, want) || strings.Contains(got, "set max_payload on the leaf node to 3145728") != (want != "") {
@@ -189,11 +191,11 @@ func TestEventTooLargeForALeafNodeFails(t *testing.T) {
 
 			l.handle(l.hub, sub)
 			operator := outbox.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
-			letters, _, err := operator.Mesh.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+			letters, _, err := engine.Of(operator.Mesh).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 			if err != nil || len(letters) != 2 {
 				t.Fatalf("got %d dead letters and %v, want 2", len(letters), err)
 			}
-			letter := letters[slices.IndexFunc(letters, func(d mesh.DeadLetter) bool { return d.Event.ID == last })]
+			letter := letters[slices.IndexFunc(letters, func(d meshtype.DeadLetter) bool { return d.Event.ID == last })]
 			must(operator.ReplayDead(t.Context(), letter.Seq, outbox.Action{By: "ann", Reason: "moved to the hub"}))(t)
 			l.await(last, outbox.StatusDispatched)
 			if l.handledBytes(last) != 2<<20 || l.handledBytes(large) != 0 {
@@ -210,14 +212,14 @@ func TestEventTooLargeForALeafNodeFailsAtItsTapAlone(t *testing.T) {
 	l.handle(l.hub, l.subscription(nil))
 	tap := mesh.Tap("audit", l.subscription(nil))
 	admin := l.leaf.mesh(t, mesh.RoleAdmin, mesh.Config{})
-	if err := admin.Place(t.Context(), l.subscription(nil), tap); err != nil {
+	if err := engine.Of(admin).Place(t.Context(), l.subscription(nil), tap); err != nil {
 		t.Fatal(err)
 	}
 	l.handle(l.leaf, tap)
 	l.await(l.write(2<<20), outbox.StatusDispatched)
 	meshtest.Await(t, "the tap's dead letter", func() bool {
 		l.wantSameLink()
-		letters, _, _ := admin.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: "audit"}, 1, "")
+		letters, _, _ := engine.Of(admin).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{Subscription: "audit"}, 1, "")
 		return len(letters) == 1 && letters[0].ErrorCode == "too_large"
 	})
 }
@@ -251,13 +253,13 @@ func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
 	send(900 << 10)
 	meshtest.Await(t, "a dead letter for one event, and a request for the other", func() bool {
 		l.wantSameLink()
-		letters, _, _ := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+		letters, _, _ := engine.Of(admin).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 1, "")
 		return len(letters) == 1 && letters[0].ErrorCode == "too_large" && largest.Load() >= 900<<10
 	})
 
 	// A replay at the hub puts the whole event into the endpoint's queue.
 	operator := outbox.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
-	first, _, err := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+	first, _, err := engine.Of(admin).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 1, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -265,7 +267,7 @@ func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
 	send(950 << 10)
 	meshtest.Await(t, "a new dead letter, and a request for the next event", func() bool {
 		l.wantSameLink()
-		letters, _, _ := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+		letters, _, _ := engine.Of(admin).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 1, "")
 		return len(letters) == 1 && letters[0].Seq != first[0].Seq && letters[0].ErrorCode == "too_large" && largest.Load() >= 950<<10
 	})
 }
@@ -279,14 +281,14 @@ func TestLargeDeadLettersAreReadBehindALeafNode(t *testing.T) {
 	l.await(l.write(2<<20), outbox.StatusFailed)
 
 	admin := l.leaf.mesh(t, mesh.RoleAdmin, mesh.Config{})
-	letters, _, err := admin.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+	letters, _, err := engine.Of(admin).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 	if err != nil || len(letters) != 2 {
 		t.Fatalf("got %d dead letters and %v, want 2", len(letters), err)
 	}
-	if letter, err := admin.DeadLetter(t.Context(), 1); err != nil || !bytes.Equal(letter.Payload, sized(900<<10).Payload) {
+	if letter, err := engine.Of(admin).DeadLetters.DeadLetter(t.Context(), 1); err != nil || !bytes.Equal(letter.Payload, sized(900<<10).Payload) {
 		t.Errorf("got %d bytes and %v, want the whole payload", len(letter.Payload), err)
 	}
-	if _, err := admin.DeadLetter(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "more than the leaf node's max_payload") {
+	if _, err := engine.Of(admin).DeadLetters.DeadLetter(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "more than the leaf node's max_payload") {
 		t.Errorf("got %v, want an error that names the leaf node's max_payload", err)
 	}
 	l.wantSameLink()
@@ -299,13 +301,13 @@ func TestEqualLimitsCarryTheLargestEventAcrossALeafNode(t *testing.T) {
 	l.relay(l.hub)
 	m := l.leaf.mesh(t, mesh.RoleHandler, mesh.Config{CheckpointInterval: 100 * time.Millisecond})
 	m.Handle(l.subscription(nil))
-	l.Run("handlers", m.Run)
+	l.Run("handlers", engine.Of(m).Run)
 	admin := l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})
 	for seq := uint64(1); seq <= 2; seq++ { // the second checkpoint looks up the message of the first
 		l.await(l.write(1<<20-5<<10), outbox.StatusDispatched)
 		meshtest.Await(t, "the checkpoint", func() bool {
 			l.wantSameLink()
-			s, err := admin.Subscription(t.Context(), "orders")
+			s, err := engine.Of(admin).Registry.Subscription(t.Context(), "orders")
 			return err == nil && s.Floor != nil && s.Floor.Seq == seq
 		})
 	}
@@ -344,7 +346,7 @@ func TestRelayOnALeafNodeKeepsToTheLinksLimit(t *testing.T) {
 func TestRelayThatMovesToALeafNodeReadsNoLargeMessage(t *testing.T) {
 	t.Parallel()
 	l := startLinked(t, "8MB", "1MB")
-	if err := l.hub.mesh(t, mesh.RoleHandler, mesh.Config{}).Place(t.Context(), l.subscription(nil)); err != nil {
+	if err := engine.Of(l.hub.mesh(t, mesh.RoleHandler, mesh.Config{})).Place(t.Context(), l.subscription(nil)); err != nil {
 		t.Fatal(err)
 	}
 	stop := l.relay(l.hub)

@@ -24,7 +24,8 @@ import (
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -133,7 +134,7 @@ func startLeafOf(t *testing.T, hubConfig, hubJetStream, leafConfig, usersDomain 
 		jetstream { max_file_store: 4GB, store_dir: %q, %s }
 		leafnodes { listen: "127.0.0.1:%d", authorization { user: link, password: link } }
 		%s`, t.TempDir(), hubJetStream, port, hubConfig))
-	if err := hub.mesh(t, mesh.RoleAdmin, mesh.Config{}).ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(hub.mesh(t, mesh.RoleAdmin, mesh.Config{})).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Fatal(err)
 	}
 	hub.expect(t, exitOK, "exists MESH_HOOKS", "topology", "apply")
@@ -171,7 +172,7 @@ func TestLeafNodeThatCannotWorkNamesTheSetting(t *testing.T) {
 			t.Parallel()
 			hub, leaf, leafServer := startLeaf(t, test.hub, test.leaf, test.users)
 			messages := func() (n uint64) {
-				for _, s := range must(hub.mesh(t, mesh.RoleAdmin, mesh.Config{}).Streams(t.Context()))(t) {
+				for _, s := range must(engine.Of(hub.mesh(t, mesh.RoleAdmin, mesh.Config{})).Topology.Streams(t.Context()))(t) {
 					n += s.State.LastSeq
 				}
 				return n
@@ -184,7 +185,7 @@ func TestLeafNodeThatCannotWorkNamesTheSetting(t *testing.T) {
 				m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if err := m.Run(ctx); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "topology apply") {
+				if err := engine.Of(m).Run(ctx); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "topology apply") {
 					t.Errorf("Run: got %v, want %q and no advice to apply the topology", err, test.want)
 				}
 			}
@@ -215,7 +216,7 @@ func TestVanishingStreamIsNotTakenForAnotherDomain(t *testing.T) {
 	if err := last.AutoUnsubscribe(1); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(t.Context(), meshtest.Topology); err != nil {
 		t.Errorf("got %v, want the streams to be created", err)
 	}
 }
@@ -227,8 +228,8 @@ func TestRelayThatMissesItsStreamsIsDeniedNothing(t *testing.T) {
 		authorization { users: [{user: a, password: a, permissions: {publish: {deny: ["mesh.outcomes.*", "$SYS.>"]}}}] }`)
 	nc := must(nats.Connect(s.ClientURL(), nats.UserInfo("a", "a"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})))(t)
 	defer nc.Close()
-	err := must(mesh.New(nc, mesh.Config{Role: mesh.RoleRelay, Logger: meshtest.Logger(t)}))(t).EnsureTopology(t.Context())
-	if missing, ok := errors.AsType[*mesh.TopologyError](err); !ok || !missing.Missing {
+	err := engine.Of(must(mesh.New(nc, mesh.Config{Role: mesh.RoleRelay, Logger: meshtest.Logger(t)}))(t)).Topology.EnsureTopology(t.Context())
+	if missing, ok := errors.AsType[*meshtype.TopologyError](err); !ok || !missing.Missing {
 		t.Errorf("got %v, want missing streams", err)
 	}
 	if err := nc.LastError(); err != nil && strings.Contains(err.Error(), "probe") {
@@ -251,7 +252,7 @@ func TestCopyThroughALeafNodeCountsWhatAClusterWouldRepeat(t *testing.T) {
 	durable.Delivered.Stream = 3
 	for cluster, want := range map[string]uint64{"": 0, "hub": 2} {
 		durable.Cluster = &jetstream.ClusterInfo{Name: cluster}
-		if got := must(meshaccess.Engine(m).Registry.RepeatedAfterSnapshot(t.Context(), durable))(t); got != want {
+		if got := must(engine.Of(m).Registry.RepeatedAfterSnapshot(t.Context(), durable))(t); got != want {
 			t.Errorf("cluster %q: got %d repeated messages, want %d", cluster, got, want)
 		}
 	}
@@ -330,7 +331,7 @@ func TestMeshWorksBehindALeafNode(t *testing.T) {
 			leaf.domain = test.domain
 			for _, way := range []companyNATS{hub, leaf} {
 				way.expect(t, exitOK, "exists MESH_WEBHOOK_FAILURES", "topology", "apply")
-				if err := way.mesh(t, mesh.RoleHandler, mesh.Config{}).CheckRights(t.Context()); err != nil {
+				if err := engine.Of(way.mesh(t, mesh.RoleHandler, mesh.Config{})).Topology.CheckRights(t.Context()); err != nil {
 					t.Errorf("CheckRights: got %v, want no error", err)
 				}
 			}
@@ -359,7 +360,7 @@ func TestServeOnALeafNodeOutlastsTheHub(t *testing.T) {
 	})
 	handlers := leaf.mesh(t, mesh.RoleHandler, mesh.Config{})
 	handlers.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	env.Run("handlers", handlers.Run)
+	env.Run("handlers", engine.Of(handlers).Run)
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	probes.Await("/readyz", http.StatusOK)
 

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -45,7 +45,7 @@ func requireReplicas(t *testing.T, m *mesh.Mesh, want int, except ...string) {
 	var streams []*jetstream.StreamInfo
 	meshtest.Await(t, "the streams to answer", func() bool {
 		var err error
-		streams, err = m.Streams(t.Context())
+		streams, err = engine.Of(m).Topology.Streams(t.Context())
 		return err == nil && len(streams) >= 15
 	})
 	for _, s := range streams {
@@ -101,7 +101,7 @@ func TestSetupReplicatesStreamsThatWereGivenNoNumber(t *testing.T) {
 	c.expect(t, exitOK, "Streams: 0 created, 15 changed", "setup", databaseFlag(env))
 	requireReplicas(t, env.NewMesh(), 3)
 	asksForOne := c.mesh(t, mesh.RoleHandler, mesh.Config{Topology: mesh.Topology{Replicas: 1}})
-	if err := meshaccess.Engine(asksForOne).Topology.VerifyAtStartup(t.Context()); err != nil {
+	if err := engine.Of(asksForOne).Topology.VerifyAtStartup(t.Context()); err != nil {
 		t.Errorf("a program that asks for one replica cannot start: %v", err)
 	}
 	c.expect(t, exitOK, "keeps its 3 replicas", "topology", "apply", "--replicas=1")

@@ -6,15 +6,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"jetmesh"
 	"slices"
 	"strings"
 	"testing"
 
-	"jetmesh"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -62,8 +64,10 @@ func TestStandbyServeSurvivesALostStore(t *testing.T) {
 	}
 	admin := must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
 	bridgeRuns := func() bool {
-		durables, _ := admin.Durables(t.Context()) // none after an error
-		return slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Waiting > 0 && slices.Contains(d.Consumers, "jetmesh-commands") })
+		durables, _ := engine.Of(admin).Registry.Durables(t.Context()) // none after an error
+		return slices.ContainsFunc(durables, func(d meshtype.Durable) bool {
+			return d.Waiting > 0 && slices.Contains(d.Consumers, "jetmesh-commands")
+		})
 	}
 	await("the standby to wait", func() bool { return out.Has("waiting to take over") && bridgeRuns() })
 

@@ -20,6 +20,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -218,7 +219,7 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 	}
 
 	// A durable that is lost resumes at the checkpoint that was stored before the copy.
-	name := must(m.Durables(t.Context()))(t)[0].Name
+	name := must(engine.Of(m).Registry.Durables(t.Context()))(t)[0].Name
 	must(0, m.JetStream().DeleteConsumer(t.Context(), "MESH_EVENTS", name))(t)
 	env.Handle(command.Bridge(command.Commands{Mesh: m}))
 	meshtest.Await(t, "the durable to be back", func() bool {

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/engine"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/natscluster"
 	"jetmesh/mesh"
@@ -68,7 +69,7 @@ func start(ctx context.Context, dir string, cfg config) (_ *system, err error) {
 	if s.operator, err = s.connect(0, "operator"); err != nil {
 		return nil, err
 	}
-	if err := s.operator.ApplyTopology(ctx, mesh.Topology{Replicas: 3, MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	if err := engine.Of(s.operator).Topology.ApplyTopology(ctx, mesh.Topology{Replicas: 3, MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		return nil, err
 	}
 	if err := s.startClients(); err != nil {
@@ -85,7 +86,7 @@ func (s *system) startClients() error {
 		if err != nil {
 			return err
 		}
-		run := m.Run
+		run := engine.Of(m).Run
 		if i == 0 {
 			relay, err := outbox.NewRelay(s.pool, m, outbox.RelayConfig{Logger: s.log})
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
@@ -69,12 +70,12 @@ func (r *run) measureMesh(ctx context.Context, p *meshPeer, subs ...mesh.Subscri
 			return figures{}, err
 		}
 	}
-	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+	if err := engine.Of(relaying).Topology.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return figures{}, err
 	}
 	for _, sub := range subs {
 		sub.Concurrency = 512
-		if err := p.handlers.Place(ctx, sub); err != nil { // create the durable in advance, as for Watermill
+		if err := engine.Of(p.handlers).Place(ctx, sub); err != nil { // create the durable in advance, as for Watermill
 			return figures{}, err
 		}
 		p.handlers.Handle(sub)
@@ -111,7 +112,7 @@ func (p *meshPeer) arrive(aggregateID string, first int) error {
 func (p *meshPeer) run(ctx context.Context, w *stopwatch) error {
 	p.watch = w
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return p.handlers.Run(ctx) })
+	group.Go(func() error { return engine.Of(p.handlers).Run(ctx) })
 	group.Go(func() error { return p.relay.Run(ctx) })
 	return group.Wait()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/mesh"
 )
@@ -48,7 +49,7 @@ func (h *handler) run(ctx context.Context) error {
 	m.Handle(stalledSubscriptions()...)
 	x := h.executor(m)
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return m.Run(ctx) })
+	g.Go(func() error { return engine.Of(m).Run(ctx) })
 	g.Go(func() error { return x.Run(ctx) })
 	g.Go(func() error { return h.runLateOwner(ctx, nc) })
 	g.Go(func() error { return h.runSubscribers(ctx, nc) })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -36,5 +37,5 @@ func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
 		return err
 	}
 	m.Handle(h.withShortWaits(h.ordered(workload.Late))...)
-	return m.Run(ctx)
+	return engine.Of(m).Run(ctx)
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
+	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/lab/drill/workload"
 	"jetmesh/internal/pg/anydriver"
@@ -81,7 +83,7 @@ func (h *handler) runSubscribers(ctx context.Context, nc *nats.Conn) error {
 func (h *handler) keepSubscriber(ctx context.Context, nc *nats.Conn, s workload.Subscriber) error {
 	for {
 		err := h.runSubscriber(ctx, nc, s)
-		if topology, ok := errors.AsType[*mesh.TopologyError](err); !ok || !topology.Missing {
+		if topology, ok := errors.AsType[*meshtype.TopologyError](err); !ok || !topology.Missing {
 			return err
 		}
 		if retry.Sleep(ctx, time.Second) != nil {
@@ -111,7 +113,7 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return m.Run(ctx) })
+	g.Go(func() error { return engine.Of(m).Run(ctx) })
 	g.Go(func() error {
 		h.noteSubscribed(ctx, m, s)
 		return nil

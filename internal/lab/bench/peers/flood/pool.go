@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -33,15 +34,15 @@ func (r *run) measurePool(ctx context.Context) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return result{}, err
 	}
 	var failures [len(poolSubscribers)]atomic.Int64
 	for i, name := range poolSubscribers {
 		m.Handle(r.poolSubscriber(name, &failures[i]))
 	}
-	r.Programs.Go(func() error { return m.Run(ctx) })
-	for _, step := range []func(context.Context) error{m.WaitStarted, r.writePoolBacklog, r.StartRelays} {
+	r.Programs.Go(func() error { return engine.Of(m).Run(ctx) })
+	for _, step := range []func(context.Context) error{engine.Of(m).WaitStarted, r.writePoolBacklog, r.StartRelays} {
 		if err := step(ctx); err != nil {
 			return result{}, err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -50,8 +51,8 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 		sub.FairBy = r.header()
 	}
 	m.Handle(sub)
-	r.Programs.Go(func() error { return m.Run(ctx) })
-	return m.WaitStarted(ctx)
+	r.Programs.Go(func() error { return engine.Of(m).Run(ctx) })
+	return engine.Of(m).WaitStarted(ctx)
 }
 
 func (r *run) handle(ctx context.Context, d mesh.Delivery[payload]) error {

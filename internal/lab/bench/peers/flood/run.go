@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/bench/peers/rig"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -82,7 +83,7 @@ func (r *run) measure(ctx context.Context) (result, error) {
 		start = r.startWebhooks
 	}
 	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return m.ApplyTopology(ctx, mesh.Topology{}) },
+		func(ctx context.Context) error { return engine.Of(m).Topology.ApplyTopology(ctx, mesh.Topology{}) },
 		func(ctx context.Context) error { return start(ctx, m) },
 		r.writeFlood,
 		r.StartRelays,
@@ -181,7 +182,7 @@ func (r *run) awaitFlood(ctx context.Context, m *mesh.Mesh) error {
 		if err := retry.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
-		durables, err := m.Durables(ctx)
+		durables, err := engine.Of(m).Registry.Durables(ctx)
 		if err != nil {
 			return err
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -115,12 +115,12 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 			return contender{}, err
 		}
 	}
-	meshaccess.Engine(relaying).Bus.Tuning.NewBucketGrace = 0 // a new mesh would keep its topics' log for the first hour
-	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+	engine.Of(relaying).Bus.Tuning.NewBucketGrace = 0 // a new mesh would keep its topics' log for the first hour
+	if err := engine.Of(relaying).Topology.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return contender{}, err
 	}
 	for _, sub := range subs {
-		if err := handling.Place(ctx, sub); err != nil {
+		if err := engine.Of(handling).Place(ctx, sub); err != nil {
 			return contender{}, err
 		}
 		handling.Handle(sub)
@@ -143,7 +143,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 	}
 	run := func(ctx context.Context) error {
 		group, ctx := errgroup.WithContext(ctx)
-		group.Go(func() error { return handling.Run(ctx) })
+		group.Go(func() error { return engine.Of(handling).Run(ctx) })
 		group.Go(func() error { return relay.Run(ctx) })
 		return group.Wait()
 	}

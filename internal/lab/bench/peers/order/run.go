@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/bench/peers/rig"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -75,7 +76,7 @@ func (r *run) startProcess(ctx context.Context, s subscriber) error {
 	if err != nil {
 		return err
 	}
-	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+	if err := engine.Of(m).Topology.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return err
 	}
 	sub := mesh.Handle(topic.For(consumer), func(_ context.Context, d mesh.Delivery[payload]) error {
@@ -97,8 +98,8 @@ func (r *run) startProcess(ctx context.Context, s subscriber) error {
 		sub.Concurrency = 8
 	}
 	m.Handle(sub)
-	r.Programs.Go(func() error { return m.Run(ctx) })
-	return m.WaitStarted(ctx)
+	r.Programs.Go(func() error { return engine.Of(m).Run(ctx) })
+	return engine.Of(m).WaitStarted(ctx)
 }
 
 func (r *run) newGroup(name string, aggregates int) *group {
