@@ -26,7 +26,7 @@ console: # the bundle of the web console, from its source
 	scripts/console.sh
 
 reference: postgres # the lists of commands, settings, metrics, log lines and doctor's checks in docs/reference, from the code
-	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh/internal/cli ./internal/diagnose/doctor ./internal/repotest
+	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh/internal/cli ./internal/diagnose/doctor ./internal/lab/repotest
 
 recipes: # the code in examples/recipes that ent, sqlc and protobuf generate
 	go -C examples/recipes generate ./...
@@ -101,7 +101,7 @@ race: test-postgres test-report # the tests that are marked with //test:race, wi
 	@$(call gotest,race,race) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(or $(PKG),./outbox $(call marked,race))
 
 # Packages start in this order, so that no long one is left to run alone.
-SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
+SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/outbox/... ./saga/... ./webhook/... ./admin/...
 
 TEST_FILES := -f '{{range .TestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}{{range .XTestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}'
 

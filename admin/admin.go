@@ -10,14 +10,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/contracts"
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/admin/internal/meshmap"
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/ops"
@@ -31,6 +29,7 @@ import (
 	"jetmesh/admin/internal/webhooks"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -185,7 +184,7 @@ func (a *Admin) notReady() (missing []string) {
 // through outages of Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
 	a.start()
-	s, hooks := a.Service, hookkeeper.New(a.deps, a.log)
+	s, hooks := a.Service, a.deps.NewHookKeeper(a.log)
 	parts := slices.Concat(a.loops, a.server.Loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
 		a.watchDeaths, hooks.Run, hooks.WatchQueues, a.reconcile,

@@ -27,17 +27,17 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/flowshop"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/flowshop"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // alertDelay is enough for any source to alert on a cause of the overview.

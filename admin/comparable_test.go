@@ -6,8 +6,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // Programs may compare these with ==, which a slice among their fields would break.

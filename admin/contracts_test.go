@@ -17,15 +17,15 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func readerOf[T any](consumer, eventType string) mesh.Subscription {

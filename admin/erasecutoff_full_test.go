@@ -8,8 +8,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/recurring"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

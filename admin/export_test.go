@@ -9,7 +9,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/bulk"
-	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/peers"
 )
@@ -60,12 +59,12 @@ func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.
 func (a *Admin) LookAtEndpoints(ctx context.Context) {
-	_ = hookkeeper.New(a.deps, a.log).Reconcile(ctx)
+	_ = a.deps.NewHookKeeper(a.log).Reconcile(ctx)
 }
 
 // KeepWebhooks is the part of Run that looks after webhook endpoints.
 func (a *Admin) KeepWebhooks(ctx context.Context) error {
-	hooks := hookkeeper.New(a.deps, a.log)
+	hooks := a.deps.NewHookKeeper(a.log)
 	var parts errgroup.Group
 	for _, part := range []func(context.Context) error{a.Service.Backup.Run, a.peers.Run, hooks.Run, hooks.WatchQueues} {
 		parts.Go(func() error { return part(ctx) })

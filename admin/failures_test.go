@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

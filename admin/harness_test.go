@@ -21,11 +21,11 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/webhooks/catalog"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/catalog"
 )
 
 const base = "/api/v1/admin/outbox"

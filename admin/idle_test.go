@@ -15,9 +15,9 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

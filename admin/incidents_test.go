@@ -22,15 +22,15 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 func TestHandlersWithoutTheirDatabaseAreAnOutage(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
 )

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/internal/bulk"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 // A jobsOutbox is a database with an admin server that claims jobs only when the test says so.

@@ -18,7 +18,7 @@ import (
 	"jetmesh/admin/internal/server"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/hookqueue"
 )
 
 func TestOverviewNamesALateWebhookQueue(t *testing.T) {

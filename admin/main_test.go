@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/tier"
 )
 
 func TestMain(m *testing.M) {

@@ -5,8 +5,8 @@ package admin_test
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

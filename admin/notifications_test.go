@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // Rules are made, read, changed at the version that was seen, tested and removed; what changes them is in the audit log, and nobody

@@ -17,7 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 const (

@@ -20,8 +20,8 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/internal/sagadeaths"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {

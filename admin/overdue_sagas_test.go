@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/command"

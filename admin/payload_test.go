@@ -11,10 +11,10 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/catalog"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/catalog"
 )
 
 func TestJSONThatIsNotUTF8IsShownInBase64(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

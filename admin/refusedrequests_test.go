@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // Whoever has no token cannot fill the audit log: it has his first request, and then the number of the others.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestRequestsTakeTimesAndIDsAsPeoplePasteThem(t *testing.T) {

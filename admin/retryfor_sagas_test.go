@@ -12,8 +12,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/jobs"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -6,18 +6,18 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // A Service holds the dependencies of the API's operations. [New] fills it in. Change its fields before the first call

@@ -7,10 +7,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestServerThatHasJustStartedCallsNoEndpointEmpty(t *testing.T) {

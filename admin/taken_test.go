@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestEnqueueWithTheKeyOfAnotherAggregateIsAConflict(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // Right after an outage, or if only the revoking command could not reach NATS, the server's watch is current and lacks the revocation.

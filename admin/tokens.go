@@ -7,8 +7,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/access"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/mesh"
 )
 
@@ -45,7 +45,7 @@ func (t *Token) State(now time.Time) string {
 // A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no
 // permissions.
 type Tenant struct {
-	Name      string   `json:"name"`      // see [jetmesh/webhook/endpoints.Endpoint].Tenant
+	Name      string   `json:"name"`      // see [jetmesh/internal/webhooks/endpoints.Endpoint].Tenant
 	Consumers []string `json:"consumers"` // consumers whose events the tenant's endpoints may receive; default "webhook"
 }
 

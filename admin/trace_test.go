@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // A trace shows a token no commands and sagas that it may not see, and says so.

@@ -13,12 +13,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 type order struct{ saga.AggregateRoot }

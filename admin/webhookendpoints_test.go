@@ -17,12 +17,12 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // Endpoints are made, read, changed at the version that was seen, tried, disabled, enabled, given a new secret, sent one event again, and

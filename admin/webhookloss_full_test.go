@@ -18,15 +18,15 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/upkeep"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // A lossyStore is a mesh with a relay, an owner of orders and a webhook process, whose NATS a test can set back.

@@ -5,13 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestEachOutboxConvertsItsSharedGaps(t *testing.T) {
@@ -50,7 +49,7 @@ func TestEachOutboxConvertsItsSharedGaps(t *testing.T) {
 	}
 
 	for i, o := range []*jobsOutbox{shop, billing} {
-		must(hookkeeper.New(o.Deps, o.Log).Reconcile(ctx))
+		must(o.Deps.NewHookKeeper(o.Log).Reconcile(ctx))
 		gaps, err := hookqueue.Of(m).Gaps(ctx)
 		must(err)
 		for name, from := range map[string]time.Time{orders: list[0].CreatedAt, invoices: since} {

@@ -12,12 +12,12 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/promtest"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 func ignoreEvent(context.Context, mesh.Delivery[[]byte]) error { return nil }

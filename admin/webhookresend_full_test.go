@@ -14,10 +14,10 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestEventOutsideAnEndpointsFiltersIsNotResent(t *testing.T) {

@@ -13,12 +13,12 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // publishOrder returns the id of the event's copy for endpoints, once that exists.

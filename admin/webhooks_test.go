@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )

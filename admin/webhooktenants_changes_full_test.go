@@ -13,10 +13,10 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestTenantDoesNotSeeWhatItsEndpointGotOfOthers(t *testing.T) {

@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/admin/backup"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/natsx/hookstream"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // watching runs the parts of an admin server that look after webhooks.

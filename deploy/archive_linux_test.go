@@ -18,7 +18,7 @@ import (
 
 	"jetmesh"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 // inNetwork tells a test that it runs in a network of its own, and names the release's archive.

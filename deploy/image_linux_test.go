@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 // The image's files are all that the relay has: it starts there as nobody, works, and drains on SIGTERM.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.Run(m) })) }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/tooltest"
 )
 
 // jetmesh ignores a variable that resembles no setting, so a wrong one in a manifest would go unnoticed.

@@ -22,7 +22,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

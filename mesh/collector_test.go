@@ -14,8 +14,8 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 )
 

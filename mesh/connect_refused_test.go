@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

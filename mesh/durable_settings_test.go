@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/exampletest"
+	"jetmesh/internal/lab/testkit/exampletest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/exampletest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/exampletest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )

@@ -25,9 +25,9 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/tier"
 	"jetmesh/mesh"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

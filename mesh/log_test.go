@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/mesh"
 )
 

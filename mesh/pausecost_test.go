@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsrights"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's

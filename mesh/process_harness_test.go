@@ -19,8 +19,8 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/consume"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/tier"
 	"jetmesh/mesh"
 )
 

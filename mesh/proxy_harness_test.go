@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/mesh"
 )
 

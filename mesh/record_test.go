@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

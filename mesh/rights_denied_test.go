@@ -16,8 +16,8 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

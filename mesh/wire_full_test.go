@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

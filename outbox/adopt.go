@@ -14,9 +14,9 @@ import (
 	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/outbox/relay"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/store"
 )
 
 // maxFormerSources is how many former source ids an outbox keeps, newest last. The relay reads a durable for each, and

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/outbox/internal/store"
 )
 
 // A Backlog describes an outbox's unfinished events and its relay.

@@ -3,8 +3,8 @@ package outbox_test
 import (
 	"testing"
 
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/message/lineage"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/outbox/inbox"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
 )
 
 // A Client is a service's way into its outbox: a database, a schema, and the type Tx of the service's transactions.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"jetmesh/internal/eventstate"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

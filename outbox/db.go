@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/outbox/internal/store"
 )
 
 // A Beginner begins transactions and runs statements. *pgxpool.Pool, *pgxpool.Conn, *pgx.Conn and pgx.Tx implement it.

@@ -14,8 +14,8 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // A DeadReplay is a dead letter that was replayed.

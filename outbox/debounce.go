@@ -10,9 +10,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // debounceOne writes a debounced event, or replaces the one that waits under its key. Its first parameters are those of

@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // A targetState is the state of one target during an operation.

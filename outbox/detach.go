@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/outbox/internal/store"
 )
 
 // Detached counts the work that [Schema.Detach] has dropped.

@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/outbox/inbox"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/lazytx"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/store"
 )
 
 func openPgx(tx pgx.Tx) (txConn, error) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/outbox/internal/store"
 )
 
 // A SQLTx is an open transaction of database/sql, or of a library that is built on it:

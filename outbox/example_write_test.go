@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/exampletest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/exampletest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -6,8 +6,8 @@ import (
 	"reflect"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/outbox/inbox"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
 )
 
 // OnExhausted is [mesh.OnExhausted] for a subscription made with [Handle] or [HandleBatch]. fn gets a transaction of the

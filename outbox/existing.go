@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // selectExisting finds events by key or by id. The lists are JSON, which every driver can send.

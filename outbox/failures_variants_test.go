@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/obs/errorgroup"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestVariantsKeepStatusCodesInPostgresAndInGo(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // An Unwanted selects the events of one consumer for [Operator.GiveUp].

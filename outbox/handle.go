@@ -3,9 +3,9 @@ package outbox
 import (
 	"context"
 
+	"jetmesh/internal/outbox/inbox"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/store"
 )
 
 // Handle makes a subscription whose handler has its effect in the client's database exactly once. fn's work in tx,

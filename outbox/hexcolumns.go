@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/outbox/internal/store"
+	"jetmesh/internal/outbox/store"
 )
 
 // Write and Get run in the caller's transaction, and must not change its settings. In the text protocols, datestyle and

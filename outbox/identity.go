@@ -10,9 +10,9 @@ import (
 
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/identity"
+	"jetmesh/internal/outbox/relay"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/relay"
 )
 
 // Sources are the ids that identify an outbox in messages.

@@ -14,12 +14,12 @@ import (
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/outbox/inbox"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/store"
 )
 
 // A Database locates an outbox, or the inbox of handlers made with [Handle]. A zero field defaults to the [Operator]'s.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // An insertTarget is where events are inserted: the outbox, or the log of published events.

@@ -11,11 +11,11 @@ import (
 
 	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/outbox/inbox"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
 )
 
 // InTx runs fn in a transaction. It commits if fn returns nil, and rolls back otherwise or if ctx ends before COMMIT.

@@ -12,13 +12,13 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/outbox/migration"
+	"jetmesh/internal/outbox/relay"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/migration"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/store"
 )
 
 // ErrMetaEmpty is returned, joined with a [*SchemaError], when the only row of table meta was deleted. See

@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/outbox/migration"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/migrationfile"
-	"jetmesh/outbox/internal/migration"
-	"jetmesh/outbox/internal/store"
 )
 
 // MinPostgresVersion is the oldest supported major version of Postgres, the first with gen_random_uuid and

@@ -14,11 +14,11 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/identity"
+	"jetmesh/internal/outbox/relay"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/store"
 )
 
 // MoveOptions name the databases that [Operator.Move] uses. Leave it zero if everything is in the operator's database.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // entLikeTx has a transaction's methods, and no *sql.Tx to embed.

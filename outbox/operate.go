@@ -11,9 +11,9 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // An Operator replays, skips and marks events manually. Each operation raises the event's generation in the failure

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // Publish adds events to the log of their topics in the caller's transaction. If, and only if, the transaction commits,

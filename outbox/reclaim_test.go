@@ -3,9 +3,9 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestPurgedMessagesComeBackFromTheRows(t *testing.T) {

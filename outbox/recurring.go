@@ -15,12 +15,12 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // Recurring is an event that is written or published on a schedule. See [Client.Recur] and [Client.SetRecurring].

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -14,13 +14,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/outbox/relay"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/recurring"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // ticks returns a handler's route, and what it has received.

@@ -11,17 +11,17 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
-	"jetmesh/outbox/topics"
 )
 
 // farCron is a daily time half a day away, so that none becomes due during a test.

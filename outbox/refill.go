@@ -17,11 +17,11 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/outbox/generation"
+	"jetmesh/internal/outbox/store"
+	"jetmesh/internal/outbox/topiclog"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/generation"
-	"jetmesh/outbox/internal/store"
-	"jetmesh/outbox/internal/topiclog"
 )
 
 // Refilled is the result of [Operator.Refill].

@@ -10,9 +10,9 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/outbox/store"
+	"jetmesh/internal/outbox/tapcopy"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
-	"jetmesh/outbox/internal/tapcopy"
 )
 
 // refillTap refills a tap's own consumer, and then makes the copies that it lacks.

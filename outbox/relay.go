@@ -13,9 +13,9 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/outbox/relay"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/store"
 )
 
 // RelayConfig configures a [Relay]. Zero values mean the documented defaults.

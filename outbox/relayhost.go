@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/identity"
+	"jetmesh/internal/outbox/relay"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/relay"
 )
 
 // relayHost implements [relay.Host] with the schema's reads and the operator's decisions.

@@ -18,10 +18,10 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // OpReplace is the name of [Operator.Replace] in errors, and the DecisionID of the original's failure record.

@@ -14,17 +14,17 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/measure"
+	"jetmesh/internal/outbox/generation"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/errortext"
+	"jetmesh/internal/webhooks/hookqueue"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/generation"
-	"jetmesh/outbox/internal/store"
 )
 
 // Every replay has up to three steps. The failure record moves to the next generation (nextRecord), the owner's row is

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // A Target is one event of a bulk operation.

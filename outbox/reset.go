@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/outbox/readmodel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/readmodel"
 )
 
 // OnReset says how a subscriber's read model is emptied, so that `jetmesh topics rebuild --reset` needs no pause and no

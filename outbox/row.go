@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // The statuses of a row. They are stored in the table and appear in the admin API.

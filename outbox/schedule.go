@@ -14,11 +14,11 @@ import (
 
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // StatusScheduled is the status of an event that waits for its NotBefore. It is not in the outbox yet: [ListScheduled]

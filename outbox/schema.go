@@ -1,6 +1,6 @@
 package outbox
 
-import "jetmesh/outbox/internal/store"
+import "jetmesh/internal/outbox/store"
 
 // A Schema is the Postgres schema that holds an outbox. Its methods migrate and read that outbox. For writers and
 // handlers, see [Client.WithSchema].

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/outbox/internal/store"
 )
 
 // Each index scan of a page reads at least minScanRows rows, and continues up to maxScanRows while scanBudget lasts.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // FindByPayload is [Schema.Find] for the events that match accepts, which gets each with its payload. A page reads

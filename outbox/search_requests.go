@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // The inner "offset 0" keeps the planner on the aggregate's index.

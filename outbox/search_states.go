@@ -9,9 +9,9 @@ import (
 
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
-	"jetmesh/outbox/internal/store"
 )
 
 // withStatuses returns the query with only the statuses that its states allow, since those choose the indexes. possible

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/eventstate"
-	"jetmesh/outbox/internal/store"
+	"jetmesh/internal/outbox/store"
 )
 
 // waitsOf reads why rows wait. A row without a stored wait may be postponed according to table failure.

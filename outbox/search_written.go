@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/outbox/internal/store"
+	"jetmesh/internal/outbox/store"
 )
 
 func (q *Query) hasWrittenFilter() bool { return !q.WrittenFrom.IsZero() || !q.WrittenTo.IsZero() }

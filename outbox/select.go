@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
 
 // Choose calls take for every failed or skipped event that matches, oldest first, from one snapshot. The filter's

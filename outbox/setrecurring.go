@@ -6,11 +6,11 @@ import (
 
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/outbox/inbox"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/errortext"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/store"
 )
 
 // SetRecurring creates a schedule in the caller's transaction, or replaces the one with its name. Use it for schedules

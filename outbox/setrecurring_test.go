@@ -13,12 +13,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func setRecurring[Tx any](t *testing.T, box outbox.Client[Tx], r outbox.Recurring) {

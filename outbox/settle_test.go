@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // What a relay took and did not settle before it was killed comes to the next one after what followed, or never, since

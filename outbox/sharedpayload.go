@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/sharedpayload"
-	"jetmesh/outbox/internal/store"
 )
 
 // Reading a payload from the topic log takes a second statement, so that only users of topics need a grant on the log.

@@ -16,10 +16,10 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // From the write over the relay to each attempt, a replay's among them, all spans are of one trace and name the write.

@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/identity"
-	"jetmesh/outbox/internal/line"
-	"jetmesh/outbox/internal/store"
+	"jetmesh/internal/outbox/line"
+	"jetmesh/internal/outbox/store"
 )
 
 // A State describes an outbox's identity and its relay.

@@ -10,9 +10,9 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/outbox/store"
+	"jetmesh/internal/outbox/topiclog"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
-	"jetmesh/outbox/internal/topiclog"
 )
 
 // copyFacts is what an outbox knows about a copy of a published event, beside its row.

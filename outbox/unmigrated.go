@@ -5,8 +5,8 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/outbox/internal/store"
 )
 
 // migrateCommand is the command that brings this schema up to date.

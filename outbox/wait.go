@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"jetmesh/internal/outbox/progress"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/progress"
-	"jetmesh/outbox/internal/store"
 )
 
 // A WaitState is what has become of an event.

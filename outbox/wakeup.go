@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/outbox/internal/store"
+	"jetmesh/internal/outbox/store"
 )
 
 // A wake-up has a short timeout, because it delays the reply to COMMIT, and a migration may hold a lock on meta.

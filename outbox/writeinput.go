@@ -14,9 +14,9 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/outbox/inbox"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/store"
 )
 
 // writeInput holds the events of one call, completed and checked.

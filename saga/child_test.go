@@ -14,8 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/tier"
 	"jetmesh/saga"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/saga"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/testkit/logtest"
 	"jetmesh/saga"
 )
 

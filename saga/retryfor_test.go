@@ -10,9 +10,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 )

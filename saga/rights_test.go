@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/pg/pgrights"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

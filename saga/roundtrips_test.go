@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/saga"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/saga"
 )
 

@@ -6,7 +6,7 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // The outbox's relay, if it sleeps, is woken right after the commit of a transaction that the executor owns.

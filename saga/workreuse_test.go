@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/saga"
 )
 

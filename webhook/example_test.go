@@ -8,7 +8,7 @@ import (
 	"net/http/httptest"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/exampletest"
+	"jetmesh/internal/lab/testkit/exampletest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"jetmesh"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/tooltest"
 	"jetmesh/webhook"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) {

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

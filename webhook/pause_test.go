@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )

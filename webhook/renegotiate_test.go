@@ -11,8 +11,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 )
 

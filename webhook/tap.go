@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

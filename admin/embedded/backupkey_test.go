@@ -7,11 +7,11 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/embedded"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestNewFolderKeepsSecretsWithNoKeyGiven(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin/embedded"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 	"jetmesh/webhook"

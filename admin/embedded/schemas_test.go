@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/embedded"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin"
-	"jetmesh/admin/backup"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"

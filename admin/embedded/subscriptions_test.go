@@ -11,8 +11,8 @@ import (
 	"jetmesh/admin/embedded"
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 )
 

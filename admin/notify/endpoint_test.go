@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 	hooks "jetmesh/webhook"
 )

@@ -15,10 +15,10 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/testkit/flowshop"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/flowshop"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

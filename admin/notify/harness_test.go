@@ -22,8 +22,8 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 	hooks "jetmesh/webhook"
 )

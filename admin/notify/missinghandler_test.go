@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -21,10 +21,10 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -7,8 +7,8 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // panicsOnce panics at the first request to the path /panic.

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 	"jetmesh/saga/command"

@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/clip"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // runLanes starts a goroutine for each receiver's queue (lane) that has due messages, until ctx ends.

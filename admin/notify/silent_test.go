@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // A dead webhook and a dead mail server delay no other receiver: what the others are told comes while those are still hanging.

@@ -21,8 +21,8 @@ import (
 	"jetmesh/internal/text/consoleurl"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 	hooks "jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func formatted(r *receiver, format string) notify.Receiver {

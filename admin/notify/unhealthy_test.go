@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/internal/verdict"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestCauseOfTheOverviewAlertsUntilItIsKnownToHaveEnded(t *testing.T) {

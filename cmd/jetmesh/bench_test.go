@@ -17,9 +17,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 // A benchChild is `jetmesh bench` as a process of its own, with a folder of its own for

@@ -16,8 +16,8 @@ import (
 
 	"jetmesh/examples/platform/demo"
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // The demo shows every state that it lists, by the command that it names, and at its end the books balance.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // The drill of an operator: what fails is found, looked at, replayed, skipped and marked, over HTTP alone.

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // processesIn lists the processes that work in or below a folder, as Postgres's do in its own.

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/mesh"
 )
 

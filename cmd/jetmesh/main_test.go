@@ -7,8 +7,8 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/cli"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/logtest"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, cli.Run) }

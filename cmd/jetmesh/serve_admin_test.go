@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
 )
 
 // The admin API answers whoever looks for what is wrong, also if it starts while both servers are away. Then it works with them.

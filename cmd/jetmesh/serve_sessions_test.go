@@ -6,8 +6,8 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 func TestPostgresSessionsAreNamedAfterTheCommand(t *testing.T) {

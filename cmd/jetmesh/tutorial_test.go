@@ -18,9 +18,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/devserver/freeport"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/tooltest"
 )
 
 var (

@@ -9,8 +9,8 @@ import (
 	"jetmesh/examples/platform"
 	"jetmesh/examples/platform/books"
 	"jetmesh/examples/platform/money"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -19,8 +19,8 @@ import (
 	"github.com/pressly/goose/v3"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/pg/migrationfile"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

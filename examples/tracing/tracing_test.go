@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/examples/tracing"
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/mesh"
 )
 

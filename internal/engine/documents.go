@@ -50,6 +50,12 @@ func (b Documents) Put(ctx context.Context, key string, data []byte, revision ui
 	return b.open().Put(ctx, key, data, revision, jetstream.WithMsgTTL(max(ttl.Truncate(time.Second), time.Second)))
 }
 
+// Remove deletes a key. It returns [mesh.ErrConflict] if the key is no longer at the given revision.
+func (b Documents) Remove(ctx context.Context, key string, revision uint64) error {
+	_, err := b.Put(ctx, key, nil, revision, 0)
+	return err
+}
+
 // All calls fn with each document whose key matches pattern.
 func (b Documents) All(ctx context.Context, pattern string, fn func(key string, data []byte, revision uint64)) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)

@@ -7,6 +7,6 @@
 //   - [Admits]: only the stored side may lack the tenant. SetRecurring uses it. Debounced writes
 //     and a saga's Work.ID get the same result from a [Digest] in their key.
 //
-// The SQL functions and triggers in outbox/internal/schema cannot call this package, so they repeat these rules. The
+// The SQL functions and triggers in internal/outbox/schema cannot call this package, so they repeat these rules. The
 // table in features_test.go has every feature, from Go and from SQL, and shows where they disagree.
 package tenant

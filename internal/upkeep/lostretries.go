@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/view"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 )
 

@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 )
 

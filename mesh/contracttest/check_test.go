@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/mesh/contracttest"
 )

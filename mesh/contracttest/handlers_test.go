@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/mesh/contracttest"
 	"jetmesh/outbox"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/mesh/contracttest"
 )

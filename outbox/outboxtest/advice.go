@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/testkit/logtest"
 )
 
 // An adviceWriter reports the log's advice to the test at once. Other lines are shown only if the test fails.

@@ -18,8 +18,8 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/fataltest"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"

@@ -9,10 +9,10 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/outbox/line"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/line"
 )
 
 // Settle runs the relay and the handlers until every event is handled, skipped, exhausted, or held behind an exhausted

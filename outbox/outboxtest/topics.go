@@ -6,9 +6,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/store"
 )
 
 // Publish commits an event of a topic, as another service would, and returns its id.

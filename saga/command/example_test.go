@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"log"
 
-	"jetmesh/internal/testkit/exampletest"
+	"jetmesh/internal/lab/testkit/exampletest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

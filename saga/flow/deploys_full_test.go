@@ -10,12 +10,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 	"jetmesh/saga/flow"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestUnansweredUndoMakesTheFlowDeadUntilAnOperatorActs(t *testing.T) {

@@ -5,7 +5,7 @@ package flow_test
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/saga/flow"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
-	"jetmesh/outbox/topics"
 	"jetmesh/saga/flow"
 )
 

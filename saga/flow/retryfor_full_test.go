@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/saga/flow"

@@ -16,8 +16,8 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/pg/pgrights"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

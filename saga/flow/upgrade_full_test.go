@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"

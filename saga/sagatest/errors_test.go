@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"

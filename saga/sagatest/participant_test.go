@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/fataltest"
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/fataltest"
+	"jetmesh/internal/lab/testkit/leaktest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no

@@ -18,12 +18,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/mesh"
 )
 

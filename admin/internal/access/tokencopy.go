@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"jetmesh/admin/backup"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/mesh"
 )
 

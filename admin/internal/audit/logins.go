@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/retry"
 )
 

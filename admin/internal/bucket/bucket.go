@@ -25,12 +25,6 @@ func New(m *mesh.Mesh) Bucket {
 	return Bucket{engine.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}}
 }
 
-// Remove deletes a key. It returns [mesh.ErrConflict] if the key is no longer at the given revision.
-func (b Bucket) Remove(ctx context.Context, key string, revision uint64) error {
-	_, err := b.Put(ctx, key, nil, revision, 0)
-	return err
-}
-
 // Follow watches the keys that match a pattern until ctx ends. set gets each key and its value, or nil for a deleted key.
 func (b Bucket) Follow(ctx context.Context, pattern string, set func(key string, data []byte), f streamread.Follower) {
 	bucket := kv.Open(b.Mesh.JetStream(), b.Bucket)

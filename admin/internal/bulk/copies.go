@@ -10,8 +10,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
-	"jetmesh/outbox/published"
 )
 
 // copyPatience is how long a caller is told to wait for a relay that makes no progress.

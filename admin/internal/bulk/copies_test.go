@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/outbox/published"
+	"jetmesh/internal/operator/published"
 )
 
 func TestWaitForCopiesEndsWithoutProgress(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator/published"
 	"jetmesh/internal/text/quantity"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // unreached collects what a bulk action on events does not stop, although its user may think so.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.Run(m) })) }

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // addEndpoints adds a reader for each webhook endpoint that owns a consumer, and one shared reader for the other

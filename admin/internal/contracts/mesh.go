@@ -22,8 +22,8 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // The reasons why a reader's shape is unknown. Each continues a sentence that begins with the reader's name.

@@ -22,14 +22,14 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
-	"jetmesh/webhook/endpoints"
 )
 
 // A Request holds the settings of an erasure. It has the same fields as admin.Eraser, which documents them.

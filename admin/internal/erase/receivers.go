@@ -7,10 +7,10 @@ import (
 
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // readEndpoints returns the webhook endpoints by the names of their subscriptions. It reads them only if a durable

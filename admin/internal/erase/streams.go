@@ -16,10 +16,10 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/tenant"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

@@ -2,7 +2,7 @@ package handler
 
 import (
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

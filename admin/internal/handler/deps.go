@@ -5,7 +5,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
@@ -13,12 +12,13 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // Deps holds the dependencies that all handlers share.

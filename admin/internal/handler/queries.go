@@ -9,7 +9,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/view"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/outbox"
 )
 

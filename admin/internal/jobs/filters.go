@@ -6,9 +6,9 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // CheckWanted refuses to resend an event that an endpoint would drop, and count as handled.

@@ -5,11 +5,11 @@ import (
 	"errors"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // redeliver sends targets to their webhook endpoint in order. After a temporary error, it leaves the remaining targets

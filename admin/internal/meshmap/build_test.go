@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // describe has a line for each handler and each unhandled consumer.

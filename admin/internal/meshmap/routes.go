@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // facts are what a map is built from.

@@ -10,8 +10,8 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // endpointsService stands for all webhook endpoints, of which there can be thousands. No subscription has this name.

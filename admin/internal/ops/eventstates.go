@@ -13,9 +13,9 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // An eventReader selects and describes events for one request, by one snapshot. A request about settled events needs

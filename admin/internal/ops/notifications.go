@@ -5,12 +5,12 @@ import (
 	"strconv"
 	"time"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/text/clip"
 )
 

@@ -9,10 +9,10 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator/published"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 	"jetmesh/webhook"
 )
 

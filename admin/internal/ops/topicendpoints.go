@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // topicListeners returns the webhook endpoints that take published events, with their names if the caller may see those.

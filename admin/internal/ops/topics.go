@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/outbox/topics"
+	"jetmesh/internal/operator/topics"
 )
 
 func (s *Handlers) topicOperator() topics.Operator {

@@ -17,15 +17,15 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/recurring"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/command"
-	"jetmesh/webhook/endpoints"
 )
 
 // These are the values of a problem's code. Clients depend on them.

@@ -13,16 +13,16 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
-	"jetmesh/admin/console"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
+	"jetmesh/admin/internal/console"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/webhooks/hookqueue"
 )
 
 const (

@@ -19,10 +19,10 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/upkeep"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

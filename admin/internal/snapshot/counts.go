@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/outbox"
 )
 

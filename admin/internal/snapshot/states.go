@@ -14,8 +14,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator/published"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // rowStates has this outbox's events by state.

@@ -10,9 +10,9 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 func TestCostlyCountRestsAndFailedCountIsUnknown(t *testing.T) {

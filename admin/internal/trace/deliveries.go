@@ -12,9 +12,9 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // maxLogs limits the number of endpoints, and of rules, whose logs one trace reads.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/eventstate"
-	"jetmesh/outbox/published"
+	"jetmesh/internal/operator/published"
 )
 
 // displayText is the key in an item's details of its summary with the states that lists show. Scripts compare the

@@ -3,8 +3,8 @@ package trace
 import (
 	"testing"
 
+	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
-	"jetmesh/outbox/published"
 )
 
 func TestPublishedEventKeepsItsSummariesAndIsShownInTheStatesOfLists(t *testing.T) {

@@ -21,9 +21,9 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/operator/published"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It

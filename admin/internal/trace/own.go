@@ -7,8 +7,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator/published"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // One request may be about many things, as an import is. An id's own steps are its records, and all that they caused.

@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/handler"
+	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // maxSubscribers bounds the subscribers that a trace lists for one published event. Those that need attention come

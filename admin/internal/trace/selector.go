@@ -1,8 +1,8 @@
 package trace
 
 import (
+	"jetmesh/internal/operator/published"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 	"jetmesh/saga/command"
 )
 

@@ -13,10 +13,10 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // A stalledQueue is the queue of a webhook endpoint that is not taking events now. An event that its owner has handled

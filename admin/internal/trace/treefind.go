@@ -14,9 +14,9 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 	"jetmesh/saga"
 	"jetmesh/saga/command"
 )

@@ -15,10 +15,10 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/operator/published"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 	"jetmesh/saga/command"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/message/cloudevent"
+	"jetmesh/internal/webhooks/catalog"
 	"jetmesh/mesh"
-	"jetmesh/webhook/catalog"
 )
 
 // A document is an AsyncAPI document that is being built. Each event type has one channel and one message.

@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/internal/meshmap"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/webhooks/catalog"
 	"jetmesh/mesh"
-	"jetmesh/webhook/catalog"
 )
 
 // Handlers has the operations that describe event types.

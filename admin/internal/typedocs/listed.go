@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/handler"
-	"jetmesh/webhook/catalog"
+	"jetmesh/internal/webhooks/catalog"
 )
 
 const (

@@ -7,11 +7,11 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
-	"jetmesh/webhook/catalog"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/webhooks/catalog"
 )
 
 // A catalog.Type has the JSON form of the API's WebhookEventType. Handlers return it inside a map, where package redact

@@ -8,8 +8,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // endpointFrom converts a request's body to an endpoint. Match, batch size, transform, TLS and OAuth keep

@@ -7,12 +7,12 @@ import (
 	"errors"
 	"slices"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // GetWebhookEndpointOrCopy is GetWebhookEndpoint, with the copy in Postgres as a fallback while NATS is disconnected.

@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // ListWebhookDeliveries returns a page of one endpoint's requests, newest first.

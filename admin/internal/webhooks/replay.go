@@ -12,16 +12,16 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bulk"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/hookkeeper"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookkeeper"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // replayTarget reads an endpoint that events can be resent to. It refuses an endpoint that owns its consumer: a replay
@@ -145,7 +145,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	}
 	var notes []string
 	if b.MissedOnly && access.TenantOf(ctx) == nil {
-		purged, err := jobs.PurgedUntil(ctx, s.Operator, &e, b.From, to)
+		purged, err := hookkeeper.PurgedUntil(ctx, s.Operator, &e, b.From, to)
 		if err != nil {
 			return handler.Out{}, err
 		}

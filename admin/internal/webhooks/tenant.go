@@ -9,9 +9,9 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
-	"jetmesh/webhook/endpoints"
 )
 
 // admitEndpoint checks that the caller may save e. old is the zero Endpoint if e is new.

@@ -11,8 +11,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // savedEndpoint builds the response to a created or changed endpoint, with its warnings.

@@ -19,9 +19,9 @@ import (
 	"jetmesh/examples/checkout/cards"
 	"jetmesh/examples/checkout/shipping"
 	"jetmesh/examples/checkout/stock"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/saga"
 )
 

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/tier"
 )
 
 // parentOf makes the test binary the parent of a child server, whose store is in the folder that the variable names.

@@ -20,7 +20,7 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 )
 
 func TestStoreIsReusedAfterRestart(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/tooltest"
 )
 
 // helper starts another owner; its first line on stdout is the postmaster's pid.

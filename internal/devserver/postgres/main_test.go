@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/leaktest"
 )
 
 // helperDir makes the test binary another owner of a server in that folder.

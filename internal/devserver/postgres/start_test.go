@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/tooltest"
 )
 
 func TestFolderThatTheServersUserMayNotEnter(t *testing.T) {

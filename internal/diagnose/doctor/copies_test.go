@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

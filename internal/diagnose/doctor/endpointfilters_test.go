@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func createEndpoint(t *testing.T, registry endpoints.Registry, e endpoints.Endpoint) (id string) {

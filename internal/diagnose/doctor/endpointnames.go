@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // EndpointFact is the key of the fact that holds a webhook endpoint's name. The finding's Subject is the endpoint's id.

@@ -7,7 +7,7 @@ import (
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // checkEndpointTypes reports the endpoints that name a published type, but take only written events.

@@ -8,8 +8,8 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestEndpointThatMissesAPublishedTypeIsNamed(t *testing.T) {

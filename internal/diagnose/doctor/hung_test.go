@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

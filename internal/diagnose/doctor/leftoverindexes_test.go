@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestInterruptedReindexIsNamed(t *testing.T) {

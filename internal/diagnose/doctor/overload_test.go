@@ -14,8 +14,8 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 func postgresPatient(t *testing.T) *patient {

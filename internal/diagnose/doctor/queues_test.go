@@ -11,8 +11,8 @@ import (
 
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/doctest"
+	"jetmesh/internal/lab/testkit/doctest"
 )
 
 func TestProblemsLinkToTheRunbook(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 func TestDoctorWorksUnderAnySettingsAndNamesTheHarmfulOnes(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestSkippedEventThatRanIsNamed(t *testing.T) {

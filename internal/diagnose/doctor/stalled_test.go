@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/text/quantity"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
 	"jetmesh/internal/upkeep"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // Between two pull requests a durable looks unused, so the checks sample it up to maxSamples times.

@@ -9,10 +9,10 @@ import (
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 const publishedAnHourAgo = `

@@ -9,10 +9,10 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 )
 
 const (

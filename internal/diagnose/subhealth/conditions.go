@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 const (

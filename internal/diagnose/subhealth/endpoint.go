@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // failingAfter is how long an endpoint may fail without a success before that needs a person.

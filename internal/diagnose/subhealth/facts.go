@@ -10,11 +10,11 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/view"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // Facts are what is known of a mesh, besides the state of each subscription. The maps' keys are subscriptions' names,

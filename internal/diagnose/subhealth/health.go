@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 // Health is the verdict on a subscription or a subscriber. Its JSON is that of the admin API's SubscriptionHealth.

@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/outbox/topics"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/webhook"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/outbox/topics"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/operator/topics"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // A Listener is a webhook endpoint that takes published events.

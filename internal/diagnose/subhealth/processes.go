@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/version"
 	"jetmesh/internal/text/quantity"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/saga/command"
-	"jetmesh/webhook/endpoints"
 )
 
 // hasNoProcess is false in doubt. A process whose handlers are all busy does not pull, so the roster decides.

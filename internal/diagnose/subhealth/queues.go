@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 )
 

@@ -7,8 +7,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator/published"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // withoutCopy names the count of published events that have no copy yet.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) {

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

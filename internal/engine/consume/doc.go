@@ -31,7 +31,7 @@
 //
 // The relay keeps the order, by sending one message of an aggregate at a time. So every process of an ordered subscription
 // pulls. It returns a message to its row if another delivery may have run it, and handles the events of a run one after
-// another. Package outbox/internal/line has the protocol.
+// another. Package internal/outbox/line has the protocol.
 //
 // # Files
 //

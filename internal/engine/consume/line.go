@@ -12,7 +12,7 @@ import (
 )
 
 // This file has a process's part in keeping order. The relay sends one message of an aggregate at a time, so a process
-// must only never run a message that may be out of date. Package outbox/internal/line has the protocol.
+// must only never run a message that may be out of date. Package internal/outbox/line has the protocol.
 
 // A lineMarks is what the relay says about a message's place in its line.
 type lineMarks struct {

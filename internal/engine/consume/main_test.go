@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -91,7 +91,7 @@ func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
 
 // A Queue holds the events of a webhook endpoint. It has no durable, so that there can be many thousands. Its events are
 // copies in the stream MESH_HOOKS, on a subject of its own: a copy that exists is still to be delivered. It has failure
-// records and dead letters, but no rows. Package internal/hookqueue stores and schedules the copies.
+// records and dead letters, but no rows. Package internal/webhooks/hookqueue stores and schedules the copies.
 //
 // This document is stored under queue.<name> in the bucket mesh-floors.
 type Queue struct {

@@ -12,10 +12,10 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/recall"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

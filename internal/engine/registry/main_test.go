@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) {

@@ -12,8 +12,8 @@ import (
 
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // The keys of a durable's metadata that hold its order. Each is "true" or absent.

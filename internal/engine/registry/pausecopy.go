@@ -14,8 +14,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

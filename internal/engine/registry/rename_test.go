@@ -13,8 +13,8 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

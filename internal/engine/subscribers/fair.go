@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // MaxListedTenants bounds [meshtype.FairQueue].Tenants.

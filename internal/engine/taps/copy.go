@@ -12,7 +12,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/message/bounds"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -16,10 +16,10 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

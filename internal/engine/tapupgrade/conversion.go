@@ -18,9 +18,9 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/floors"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // A Conversion converts the taps and endpoints of one mesh.

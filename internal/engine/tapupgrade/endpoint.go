@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/tenant"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

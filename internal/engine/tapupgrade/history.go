@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // copyFailures fills the log of failed requests from the log of all, if the old release has not kept it.

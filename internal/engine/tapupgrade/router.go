@@ -9,8 +9,8 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // compareOwnStream is like compareStream, but tolerates the known differences of some streams.

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

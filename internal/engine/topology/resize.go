@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/message/bounds"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -17,9 +17,9 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/mirror"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/webhooks/hookstream"
 )
 
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the

@@ -10,7 +10,7 @@ import (
 )
 
 // With these headers the relay tells an ordered subscriber where a message stands in its line; see package
-// outbox/internal/line. Their names and values are stored in messages.
+// internal/outbox/line. Their names and values are stored in messages.
 const (
 	// HeaderAfter is AfterNothing or AfterAnything. The subscriber returns any other message to its row.
 	HeaderAfter   = "mesh-after"

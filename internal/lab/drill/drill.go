@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/lab/testkit/natscluster"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/natscluster"
 )
 
 // Config configures a drill. Zero values select the documented defaults.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/natscluster"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/natscluster"
 )
 
 const (

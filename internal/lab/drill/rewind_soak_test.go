@@ -5,7 +5,7 @@ package drill
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/natscluster"
+	"jetmesh/internal/lab/testkit/natscluster"
 )
 
 // The other way back for each database, on a cluster. The ledger's loss is so short that the mark alone seldom proves it.

@@ -23,10 +23,10 @@ import (
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/lab/testkit/natscluster"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/sharedpayload"
-	"jetmesh/internal/testkit/natscluster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

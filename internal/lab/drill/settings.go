@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/natscluster"
+	"jetmesh/internal/lab/testkit/natscluster"
 )
 
 // changedSettings lists unusual but valid settings for each server. A Settings fault applies one entry.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/retry"
-	hooks "jetmesh/webhook/endpoints"
+	hooks "jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 )
 
 // allowReceiver lets webhooks reach the receiver, which listens on loopback.

@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/recovery"
+	"jetmesh/internal/operator/recovery"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

@@ -22,13 +22,13 @@ type oldFault struct {
 
 var oldFaults = []oldFault{
 	{"followers use up their heads' allowance", "followers-use-up-their-heads-allowance", [][3]string{
-		{"outbox/internal/relay/line_send.go", "queued && i > 0 &&", "!FAULT && @"}}},
+		{"internal/outbox/relay/line_send.go", "queued && i > 0 &&", "!FAULT && @"}}},
 	{"a call that outlasts its stream is overtaken", "call-outlasts-its-stream", [][3]string{
-		{"outbox/internal/relay/line_strays.go", "if lostAt.IsZero() ||", "if FAULT || lostAt.IsZero() ||"}}},
+		{"internal/outbox/relay/line_strays.go", "if lostAt.IsZero() ||", "if FAULT || lostAt.IsZero() ||"}}},
 	{"a failure from a lost stream lets followers pass", "failure-outlives-its-stream", [][3]string{
-		{"outbox/internal/relay/settle.go", "(u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "SQL_FAULT or @"}}},
+		{"internal/outbox/relay/settle.go", "(u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "SQL_FAULT or @"}}},
 	{"subscribing after a lost store moves the place", "subscribe-after-a-lost-store", [][3]string{
-		{"outbox/topics/subscribe.go", "!known && len(reports) == 0:", "!FAULT && @"}}},
+		{"internal/operator/topics/subscribe.go", "!known && len(reports) == 0:", "!FAULT && @"}}},
 	{"an edited event's dead letter can be replayed", "dead-letter-of-an-edited-event", [][3]string{
 		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
 		{"outbox/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
@@ -37,11 +37,11 @@ var oldFaults = []oldFault{
 	{"handlers start during a pause", "pause-during-a-freeze", [][3]string{
 		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn FAULT || left > 0\n"}}},
 	{"an outage of Postgres costs attempts", "outage-of-postgres-costs-no-attempt", [][3]string{
-		{"outbox/internal/inbox/outage.go", "away := !db.Shared() &&", "@ !FAULT &&"}}},
+		{"internal/outbox/inbox/outage.go", "away := !db.Shared() &&", "@ !FAULT &&"}}},
 	{"an earlier success answers for a refill", "refill-is-killed-after-an-earlier-success", [][3]string{
 		{"internal/engine/consume/settle.go", "rec.Generation < d.event.Generation && rec.Closed() {", "!FAULT && @"}}},
 	{"an open transaction holds up all due events", "open-transaction-has-a-due-key", [][3]string{
-		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
+		{"internal/outbox/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
 		{"outbox/replace.go", "r.row.Status != StatusSkipped {", "!FAULT && @"}}},
 	{"an event keeps its number although another commits first", "event-is-written-first-and-commits-last", [][3]string{
@@ -51,19 +51,19 @@ var oldFaults = []oldFault{
 	{"a later event leaves a debounced one waiting", "event-follows-a-debounced-one", [][3]string{
 		{"outbox/migrations/0060_one_order.up.sql", "has_debounced and current_setting", "not SQL_FAULT and @"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
-		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
+		{"internal/outbox/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
 	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{
 		{"saga/flow/subscription.go", "return time.Now().Add(-clockskew.FlowSubscription)", "if FAULT { return time.Time{} }; @"},
 		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockskew.FlowSubscription)", "if FAULT { return oldest.StartedAt.Add(-time.Hour) }; @"},
 		{"internal/flows/flowstate/event.go", "return !committedBy.IsZero() &&", "@ !FAULT &&"}}},
 	{"refused notes cost attempts", "refused-notes-cost-no-attempt", [][3]string{
-		{"outbox/internal/inbox/outage.go", "!away && !slices.Contains(refusals, ", "!away && FAULT || @"}}},
+		{"internal/outbox/inbox/outage.go", "!away && !slices.Contains(refusals, ", "!away && FAULT || @"}}},
 	{"unsubscribing ends a declared retention", "unsubscribe-keeps-a-declared-retention", [][3]string{
-		{"outbox/internal/topiclog/report.go", "and (not s.removed or s.changed_at", "and (not s.removed or not SQL_FAULT and s.changed_at"}}},
+		{"internal/outbox/topiclog/report.go", "and (not s.removed or s.changed_at", "and (not s.removed or not SQL_FAULT and s.changed_at"}}},
 	{"a handler is not told its last attempt", "handler-knows-its-last-attempt", [][3]string{
 		{"internal/engine/consume/call.go", "MaxAttempts: last,", "MaxAttempts: map[bool]int{false: last}[FAULT],"}}},
 	{"a reset that is repeated after a deploy empties nothing", "reset-is-repeated-after-a-deploy", [][3]string{
-		{"outbox/topics/rebuild_reset.go", "!slices.ContainsFunc(processes, isNew), err", "FAULT || @"}}},
+		{"internal/operator/topics/rebuild_reset.go", "!slices.ContainsFunc(processes, isNew), err", "FAULT || @"}}},
 	{"a skipped reply does not flag its flow", "reply-to-a-flow-is-skipped", [][3]string{
 		{"outbox/flowskips.go", "if len(ids) == 0 {", "if FAULT || len(ids) == 0 {"}}},
 	{"a new timing applies to the times of an outage", "schedule-changes-during-an-outage", [][3]string{
@@ -71,9 +71,9 @@ var oldFaults = []oldFault{
 	{"a resume drops the times that were overdue", "schedule-is-paused-while-overdue", [][3]string{
 		{"internal/recurring/store.go", "next_at > now() + ahead then '[]'", "SQL_FAULT or @"}}},
 	{"a wait ends with a copy that a reset has superseded", "wait-meets-a-reset", [][3]string{
-		{"outbox/internal/progress/read.go", "err = discountSuperseded(ctx, db, schema, found)", "if !FAULT { @ }"}}},
+		{"internal/outbox/progress/read.go", "err = discountSuperseded(ctx, db, schema, found)", "if !FAULT { @ }"}}},
 	{"a relay's restart skips an occurrence", "restart-skips-an-occurrence", [][3]string{
-		{"outbox/internal/recurrer/recurrer.go", "isDue && d.skipUnsettled", "!FAULT && @"}}},
+		{"internal/outbox/recurrer/recurrer.go", "isDue && d.skipUnsettled", "!FAULT && @"}}},
 	{"an erasure ends a schedule's pause", "erasure-keeps-a-schedule-paused", [][3]string{
 		{"admin/internal/erase/recurring.go", "where name = $1 and paused", "@ and not SQL_FAULT"}}},
 	{"hanging calls hold every slot", "tenants-whose-calls-hang", [][3]string{
@@ -87,9 +87,9 @@ var oldFaults = []oldFault{
 	{"the follow-up of another aggregate's key is dropped", "key-goes-to-another-aggregate", [][3]string{
 		{"internal/engine/consume/clash.go", "earlier.Digest == nil", "FAULT || @"}}},
 	{"a replay of an unsent event reaches no listener", "skipped-event-is-replayed-for-its-listeners", [][3]string{
-		{"outbox/internal/tapcopy/replayed.go", "if len(rows) == 0 {", "if FAULT || len(rows) == 0 {"}}},
+		{"internal/outbox/tapcopy/replayed.go", "if len(rows) == 0 {", "if FAULT || len(rows) == 0 {"}}},
 	{"a reused key hides a vanished event", "reused-key-hides-a-vanished-event", [][3]string{
-		{"internal/recovery/writtenagain.go", "e.WrittenAgain = s.Payload == \"\" ||", "@ FAULT ||"}}},
+		{"internal/operator/recovery/writtenagain.go", "e.WrittenAgain = s.Payload == \"\" ||", "@ FAULT ||"}}},
 }
 
 // faultVariable has the history's name of the fault that is switched on. It is set in every process of the gate's build.

@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"jetmesh/admin/client"
+	readmodels "jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	readmodels "jetmesh/outbox/topics"
 )
 
 // resets rebuilds the read model report with one command. Its own code empties it.

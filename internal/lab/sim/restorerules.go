@@ -10,7 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/engine/action"
-	"jetmesh/internal/recovery"
+	"jetmesh/internal/operator/recovery"
 )
 
 // The rules of basics see that a lost effect comes back once and in order, and that nobody else gets a repeat. This file

@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

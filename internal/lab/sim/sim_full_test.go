@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/lab/testkit/faketime"
 )
 
 // TestChild is the process of one run.

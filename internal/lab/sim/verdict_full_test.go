@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/lab/testkit/faketime"
 )
 
 // sabotage fakes what a faulty product would do. Only TestChild knows it, so no search draws it.

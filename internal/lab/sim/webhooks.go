@@ -18,9 +18,9 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // webhooks sends a consumer's events to a partner's endpoint, whose receiver follows their scripts.

@@ -16,7 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/outbox"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// A run is one message with several events of an aggregate; see package outbox/internal/line. It has the headers of its
+// A run is one message with several events of an aggregate; see package internal/outbox/line. It has the headers of its
 // first event, and HdrRun set to "1". Its body is a JSON array of parts. Its HdrSpecVersion is RunVersion, so that a reader
 // that does not know runs refuses it. All of these are stored.
 const (

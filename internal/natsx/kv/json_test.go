@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/testkit/faketime"
 )
 
 // A cluster reports a conflict for as long as it replicates another write of the key.

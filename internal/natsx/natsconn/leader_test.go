@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/testkit/natstest"
 )
 
 func TestLookupsTakeOnlyTheLeadersWord(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/natstest"
 )
 
 func TestMain(m *testing.M) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/testkit/natstest"
 )
 
 // The deaf types lead to an iterator that ignores Stop, as the client's does if the connection closes while it is made.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 )
 
 func TestFloodIsSummarisedAndForgotten(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 )
 
 type requestKey struct{}

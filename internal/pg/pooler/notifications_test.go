@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestReceiverAndHookEachGetTheirOwnChannel(t *testing.T) {

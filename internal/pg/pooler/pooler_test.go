@@ -15,10 +15,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(func() int { return pgtest.Run(m) })) }

@@ -13,11 +13,11 @@ import (
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/delay"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // byBatches runs a relay that publishes a backlog by atomic batches.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/outbox"
 )
 

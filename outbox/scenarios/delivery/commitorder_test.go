@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 var priced = mesh.Topic[int]{Type: "product.priced", AggregateType: "product"}

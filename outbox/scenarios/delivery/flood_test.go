@@ -5,9 +5,9 @@ package delivery
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Very many events of some consumers, taken or not, keep those of others waiting for no more than a batch, and are not touched before.

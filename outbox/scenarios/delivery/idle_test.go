@@ -16,12 +16,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
 	"jetmesh/internal/engine/tuning"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // transactionCounter counts single statements and batches, each of which is a transaction of the relay.

@@ -12,11 +12,11 @@ import (
 
 	natsserver "github.com/nats-io/nats-server/v2/server"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestRelayNoticesARaisedMaxPayloadAfterAReconnect(t *testing.T) {

@@ -18,10 +18,10 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A serialWriter writes numbered events, each aggregate's in transactions that a lock puts in order.

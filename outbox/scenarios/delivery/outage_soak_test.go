@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // writeUntil commits an event every few milliseconds until ctx ends, every tenth transaction rolls back, and

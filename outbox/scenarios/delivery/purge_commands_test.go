@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestPurgeKeepsTheRowOfACommandUntilItHasEnded(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/natsx/kv"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

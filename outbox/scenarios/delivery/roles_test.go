@@ -18,12 +18,12 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Relay, handlers and an operator do everything there is to do, each as its own user of nats.conf, and the server denies nothing.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -7,12 +7,12 @@ import (
 	"testing"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestScrapeAsHandlerCausesNoPermissionError(t *testing.T) {

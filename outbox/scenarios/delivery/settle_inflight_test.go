@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Events in flight have a quicker statement. It must leave every row as the general one does, whatever has happened to the row.

@@ -18,11 +18,11 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/message/lineage"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/saga/command"
 )
 

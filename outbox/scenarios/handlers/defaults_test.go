@@ -18,9 +18,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

@@ -15,11 +15,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestDelayWithoutAnErrorBringsTheEventBack(t *testing.T) {

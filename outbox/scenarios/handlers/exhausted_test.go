@@ -19,11 +19,11 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 type rawDelivery = mesh.Delivery[[]byte]

@@ -13,8 +13,8 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -6,8 +6,8 @@ package handlers
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/outbox/internal/testkit/fixture"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestMain(m *testing.M) { fixture.Main(m) }

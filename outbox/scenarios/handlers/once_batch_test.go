@@ -16,13 +16,13 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/handlerdb"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A batchWay makes a subscription with HandleBatch, for pgx or database/sql.

@@ -14,14 +14,14 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/outbox/inbox"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 type sqlHandler = func(context.Context, *sql.Tx, mesh.Delivery[[]byte]) error

@@ -10,11 +10,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/outbox/inbox"
 	"jetmesh/internal/pg/sqltx"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/inbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Each of the first two runs ignores that its context has ended: between two statements, and during one.

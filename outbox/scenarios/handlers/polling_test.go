@@ -11,8 +11,8 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -5,9 +5,9 @@ package handlers
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestOperationWaitsForALockedRowAndSeesItsChange(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // The drill: a handler fails, its event is failed; an operator replays it, the handler has recovered, it is

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Replays whose rows cannot be marked do not stand before the others, of which one look reads only so many.

@@ -18,11 +18,11 @@ import (
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 var errPartnerDown = errors.New("the partner answers 503")

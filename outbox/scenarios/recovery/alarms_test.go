@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/flows/flowstore"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
 )

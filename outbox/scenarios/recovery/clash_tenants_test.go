@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/travel"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

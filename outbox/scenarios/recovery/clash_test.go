@@ -16,11 +16,11 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/action"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/saga/command"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/saga"
 )
 

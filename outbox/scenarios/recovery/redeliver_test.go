@@ -15,12 +15,12 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // The event goes to one endpoint again, after a success and after its last failure.

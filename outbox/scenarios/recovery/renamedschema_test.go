@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestRenamedSchemaIsRefusedUntilItHasItsNameAgain(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	repair "jetmesh/internal/recovery"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/outbox"
 )
 

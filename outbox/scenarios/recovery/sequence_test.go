@@ -6,11 +6,11 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Every test suite truncates its tables. Of the events that are written afterwards, half have numbers below the place where the relay was.

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/lab/testkit/meshtest"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/internal/pg/readcommitted"
-	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/sharedpayload"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

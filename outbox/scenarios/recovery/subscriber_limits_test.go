@@ -18,15 +18,15 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/flows/flowstate"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	repair "jetmesh/internal/operator/recovery"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 func (s *twoServices) subscriber(name string) repair.Subscriber {

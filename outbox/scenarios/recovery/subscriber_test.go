@@ -18,14 +18,14 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/flows/flowstate"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	repair "jetmesh/internal/operator/recovery"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
-	"jetmesh/outbox/topics"
 )
 
 // twoServices are a shop that writes events, and a billing service that handles them in another database.

@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestRetryThatSucceedsAfterASwitchoverRunsOnce(t *testing.T) {

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"jetmesh/internal/diagnose/subhealth"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A commit that gives up waiting for the synchronous standby is visible. So the retry finds its note, and acks.

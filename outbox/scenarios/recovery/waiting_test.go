@@ -17,12 +17,12 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	repair "jetmesh/internal/recovery"
-	"jetmesh/internal/testkit/faketime"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/lab/testkit/fixture"
+	"jetmesh/internal/lab/testkit/meshtest"
+	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/testkit/fixture"
 	"jetmesh/saga/flow"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/testkit/flowshop"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/flowshop"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestLoginLeadsBackToTheAddress(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 const controlOf = `[...document.querySelectorAll('dialog[open] label')].find((l) => l.textContent === %s)?.control`

@@ -17,9 +17,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 // A company has a provider, and a load balancer that serves the console below /ops/mesh.

@@ -7,12 +7,12 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 // consoleDir holds the console's source and its npm packages.
-const consoleDir = "../../../admin/console"
+const consoleDir = "../../../admin/internal/console"
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()

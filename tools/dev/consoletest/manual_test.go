@@ -18,9 +18,9 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/gofiber/fiber/v2"
 
-	"jetmesh/admin/console"
+	"jetmesh/admin/internal/console"
 	"jetmesh/docs"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestConsoleServesTheRunbookThatItLinksTo(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestConsoleSharesAHostBehindAProxy(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/cdproto/network"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // slowLists makes connections whose requests for the list of durables time out, as on an overloaded NATS.

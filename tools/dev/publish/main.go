@@ -19,7 +19,7 @@ var quickChecks = []string{
 	"go vet -tags full ./...",
 	"go vet -C tools/dev -tags full ./...",
 	"go vet -C examples/recipes ./...",
-	"go test ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
+	"go test ./internal/lab/repotest ./internal/lab/testkit/leaktest ./internal/obs/version",
 	"go test -C tools/dev ./publish",
 	"go test -run Version ./cmd/jetmesh/internal/cli",
 }

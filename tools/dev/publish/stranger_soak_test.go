@@ -20,8 +20,8 @@ import (
 	"github.com/gofrs/flock"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/obs/version"
-	"jetmesh/internal/testkit/logtest"
 )
 
 // patience bounds a wait. It is long because it only runs out in a test that fails.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/lab/testkit/clitest"
 )
 
 // config decodes `jetmesh config -o json`.

@@ -17,9 +17,9 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -62,7 +62,7 @@ func describedMesh(t *testing.T) *operatedMesh {
 //test:slow
 func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 	t.Parallel()
-	const packages = "../../../../admin/console/node_modules"
+	const packages = "../../../../admin/internal/console/node_modules"
 	tooltest.Install(t, "console.sh", "-packages")
 	tooltest.Need(t, "Node", "node", "--version")
 	if _, err := os.Stat(packages + "/@asyncapi/parser"); err != nil {

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/lab/testkit/tier"
 )
 
 // defaultAdminVariable makes the test binary act as jetmesh, with this URL in place of the default of --admin-url.

@@ -10,11 +10,11 @@ import (
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestEraseWaitsOnlyForEndpointsThatCanGetTheEvent(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

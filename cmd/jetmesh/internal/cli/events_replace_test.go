@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestReplaceAndExportFromTheCommandLine(t *testing.T) {

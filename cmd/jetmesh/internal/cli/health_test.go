@@ -18,15 +18,15 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/webhooks/endpoints"
+	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 //test:slow

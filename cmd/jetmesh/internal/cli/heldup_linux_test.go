@@ -10,11 +10,11 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/flowshop"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/flowshop"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 func TestScriptResumesARebuildOnlyWithYes(t *testing.T) {

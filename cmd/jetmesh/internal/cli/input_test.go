@@ -17,7 +17,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/text/input"
 )
 

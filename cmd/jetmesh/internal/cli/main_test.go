@@ -3,8 +3,8 @@ package cli
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/logtest"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, Run) }

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
-	"jetmesh/outbox/topics"
 )
 
 func TestMisspeltAggregateIsNamedButASimilarTopicIsNot(t *testing.T) {

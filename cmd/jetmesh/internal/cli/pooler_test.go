@@ -5,7 +5,7 @@ package cli
 import (
 	"testing"
 
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 )
 
 //test:slow

@@ -13,9 +13,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/admin/backup"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/testkit/doctest"
+	"jetmesh/internal/lab/testkit/doctest"
 )
 
 // Each setting is listed once, under the commands that share it.

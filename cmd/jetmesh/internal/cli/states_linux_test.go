@@ -15,13 +15,13 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // onScreen runs a command on a terminal of 100 columns, and returns its words joined by single spaces.

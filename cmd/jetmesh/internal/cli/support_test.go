@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/diagnose/doctor"
-	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/lab/testkit/clitest"
 )
 
 func TestSupportWorksWhenNothingElseDoes(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/lab/testkit/logtest"
 )
 
 func TestWrongTracingVariablesAreNamed(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/lab/testkit/clitest"
 )
 
 func TestRefusedFiltersAndHeaders(t *testing.T) {

@@ -7,13 +7,13 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 func TestFirstEndpointAsksForATenantAndGetsWhatItMissed(t *testing.T) {

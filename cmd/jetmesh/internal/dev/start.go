@@ -18,11 +18,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
-	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/identity"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

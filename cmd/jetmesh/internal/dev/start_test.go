@@ -10,9 +10,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/tooltest"
 )
 
 func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 const reasonFlag = "reason"

@@ -14,9 +14,9 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 // withMesh connects to NATS, calls do with the mesh, and closes the connection.

@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/recovery"
+	"jetmesh/internal/operator/recovery"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/recovery"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/operator/recovery"
 	"jetmesh/internal/text/quantity"
 )
 

@@ -9,15 +9,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator/backup"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook/endpoints"
 )
 
 // A storeRecovery is the part of `jetmesh recover` that repairs a lost NATS store.

@@ -10,11 +10,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
-	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"

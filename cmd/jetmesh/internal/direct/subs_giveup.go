@@ -13,10 +13,10 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 func newSubsGiveUp(s *settings.Settings) *cobra.Command {

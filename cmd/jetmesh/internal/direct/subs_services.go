@@ -17,10 +17,10 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator/published"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/published"
 )
 
 // countTimeout bounds the counting of rows. After it, the counts come from NATS.

@@ -17,7 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/obs/version"
-	"jetmesh/outbox/topics"
+	"jetmesh/internal/operator/topics"
 )
 
 // A supportFile is the JSON document that `jetmesh support` writes.

@@ -14,9 +14,9 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 func newTopics(s *settings.Settings) *cobra.Command {

@@ -15,10 +15,10 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/text/quantity"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/outbox/topics"
-	"jetmesh/webhook/endpoints"
 )
 
 func newTopicsList(s *settings.Settings) *cobra.Command {

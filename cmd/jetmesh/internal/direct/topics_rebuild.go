@@ -15,8 +15,8 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
-	"jetmesh/outbox/topics"
 )
 
 const skippedRunAgain = "A rebuild also runs the events that were skipped, such as those of a bad import. " +

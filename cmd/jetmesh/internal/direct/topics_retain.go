@@ -17,9 +17,9 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/text/spelling"
 	"jetmesh/outbox"
-	"jetmesh/outbox/topics"
 )
 
 func newTopicsRetain(s *settings.Settings) *cobra.Command {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

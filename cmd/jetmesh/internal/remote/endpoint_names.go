@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/webhook/endpoints"
 )
 
 // endpointPrefix marks a webhook endpoint's name in place of a subscription name. Subscription names cannot contain a

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // showPace says how fast a subscriber works, and when it will have caught up. A pipe gets no further lines, since scripts

@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // These limits keep a screen short, whatever the size of the mesh.

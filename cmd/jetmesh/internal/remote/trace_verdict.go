@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // A verdict says in a sentence what became of an id. Keep its words those of the console's pages/find/answer.ts.

@@ -17,7 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/text/input"
-	"jetmesh/webhook/endpoints"
+	"jetmesh/internal/webhooks/endpoints"
 )
 
 // endpointFlags holds the flags for a webhook endpoint's fields.

@@ -17,7 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/text/input"
-	"jetmesh/webhook/catalog"
+	"jetmesh/internal/webhooks/catalog"
 )
 
 var eventTypeResource = resource{noun: "event type", command: "webhooks types", id: "NAME", noShow: true}

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Watch(m.Run)) }

@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/logtest"
-	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/lab/testkit/logtest"
+	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -12,9 +12,9 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 // Webhooks delivers events to the endpoints in the settings, and to the endpoints that operators create through the

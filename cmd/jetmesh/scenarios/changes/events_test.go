@@ -13,8 +13,8 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

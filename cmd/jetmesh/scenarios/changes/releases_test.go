@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/obs/version"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

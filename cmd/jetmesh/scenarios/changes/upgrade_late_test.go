@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

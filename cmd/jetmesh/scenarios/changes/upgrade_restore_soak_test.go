@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 // Two services go from an old release to this one, which meets their open flows and retrying events. At last the bank

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

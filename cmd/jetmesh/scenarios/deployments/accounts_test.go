@@ -17,8 +17,8 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/testkit/clitest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/clitest"
+	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/lab/testkit/leaktest"
+	"jetmesh/internal/lab/testkit/meshtest"
 )
 
 func TestMain(m *testing.M) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/lab/testkit/natscluster"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/natscluster"
 )
 
 // A fault strikes while events flow, and returns when the cluster is healthy again.

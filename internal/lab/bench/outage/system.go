@@ -16,8 +16,8 @@ import (
 
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/lab/testkit/natscluster"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/testkit/natscluster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -11,10 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
-	"jetmesh/webhook/endpoints"
 )
 
 const (
