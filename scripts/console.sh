@@ -3,7 +3,7 @@
 # With -check, it checks types and style, and fails if a committed bundle is out of date.
 # With -packages, it only installs the npm packages, which the tests need too.
 set -eu
-cd "$(dirname "$0")/../admin/internal/console"
+cd "$(dirname "$0")/../internal/console"
 
 if ! command -v npm >/dev/null; then
 	echo "Node is not installed: install Node 20 or later with npm." >&2
@@ -26,7 +26,7 @@ if [ "${1:-}" = -packages ]; then
 	exit 0
 fi
 
-checked=$cache/checked-$(find src dist ./*.js* ../../openapi.yaml ../../../tools/go.mod -type f ! -name schema.d.ts -print0 | LC_ALL=C sort -z | xargs -0 cksum | cksum | tr -d ' ')
+checked=$cache/checked-$(find src dist ./*.js* ../../admin/openapi.yaml ../../tools/go.mod -type f ! -name schema.d.ts -print0 | LC_ALL=C sort -z | xargs -0 cksum | cksum | tr -d ' ')
 if [ "${1:-}" = -check ] && [ -e "$checked" ]; then
 	exit 0
 fi
@@ -34,10 +34,10 @@ fi
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 new=$tmp/dist
-npx openapi-typescript ../../openapi.yaml --default-non-nullable=false -o src/api/schema.d.ts >/dev/null 2>&1
+npx openapi-typescript ../../admin/openapi.yaml --default-non-nullable=false -o src/api/schema.d.ts >/dev/null 2>&1
 here=$PWD
 bundle() { # name, entry, format
-	go -C ../../../tools tool esbuild "$here/$2" --bundle --minify --format="$3" --target=es2023,chrome123,firefox121,safari17.5 \
+	go -C ../../tools tool esbuild "$here/$2" --bundle --minify --format="$3" --target=es2023,chrome123,firefox121,safari17.5 \
 		--jsx=automatic --jsx-import-source=preact --outfile="$new/$1.js" --metafile="$tmp/$1.json" --log-level=warning
 	node cycles.js "$tmp/$1.json"
 }
@@ -50,5 +50,5 @@ if [ "${1:-}" != -check ]; then
 fi
 npx tsc -p .
 npx eslint .
-diff -rq "$new" dist >/dev/null || { echo "admin/internal/console/dist is not what its source makes: run make console, and commit it" >&2; exit 1; }
+diff -rq "$new" dist >/dev/null || { echo "internal/console/dist is not what its source makes: run make console, and commit it" >&2; exit 1; }
 touch "$checked"

@@ -15,13 +15,13 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
-	"jetmesh/admin/internal/console"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/internal/console"
 	"jetmesh/internal/webhooks/hookqueue"
 )
 

@@ -14,7 +14,7 @@ func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
 	t.Parallel()
 	pool := newPool(t)
 	r := newRunner(pool, &Subscription{Name: "orders"})
-	d := &delivery{r: r, event: mesh.Event{ID: "e1"}}
+	d := &delivery{r: r, facts: facts{sub: r.sub, event: mesh.Event{ID: "e1"}}}
 	r.slots.keepAliveLocked(d)
 	ended, end := context.WithCancel(t.Context())
 	end()

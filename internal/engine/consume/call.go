@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -13,7 +12,6 @@ import (
 	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/natsx/natsconn"
@@ -27,14 +25,15 @@ import (
 
 // call runs the handler and stores its result in d.failure.
 func (d *delivery) call(handlers context.Context) {
-	d.spared = d.withinRetryFor()
+	now := d.r.bus.Now()
+	d.spared = d.withinRetryFor(now)
 	if f := d.r.pool.tooLarge(&d.event); f != nil {
 		d.failure = f
 		return
 	}
-	h, ok := d.r.sub.Handler(&d.event)
+	h, ok := d.sub.Handler(&d.event)
 	if !ok {
-		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
+		d.failure = d.r.pool.unhandled(handlers, d.sub, &d.event)
 		return
 	}
 	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == invoke.CodeCommittedEarly {
@@ -44,17 +43,17 @@ func (d *delivery) call(handlers context.Context) {
 		handlers = handlerdb.DespiteNote(handlers)
 	}
 	d.runSuffix = d.suffix()
-	handlers, h = d.withFunction(handlers, h)
-	last := d.lastAttempt() // once there is a deadline, abandon may change the record
+	handlers, h = d.withFunction(handlers, h, now)
+	last := d.lastAttempt(now) // once there is a deadline, abandon may change the record
 	running, cancel := context.WithCancelCause(handlers)
 	defer cancel(nil)
 	d.cancel = cancel
 	d.startedAt = time.Now()
-	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
+	d.deadline.Store(int64(time.Since(d.r.began) + d.sub.Timeout + abandonAfter))
 	if d.permit != nil {
 		d.r.limiter.Use(d.permit)
 	}
-	if d.r.sub.Batches == nil || d.lastCall != nil {
+	if d.sub.Batches == nil || d.lastCall != nil {
 		d.noteStart()
 	}
 	// A flow repeats a request in a new event, but under the same key.
@@ -66,10 +65,10 @@ func (d *delivery) call(handlers context.Context) {
 		call = new(Call)
 	}
 	*call = Call{
-		Event: d.shown(), Subscription: d.r.sub.Name, Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(),
+		Event: d.shown(), Subscription: d.sub.Name, Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(),
 		clock: d.r.pool.bus, log: &d.r.log, note: &d.note, stopping: d.r.stopping, publishedAt: d.publishedAt(), held: d,
 	}
-	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
+	invoke.Try(ctx, d.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		err := h(ctx, call)
 		lineage.Returned(ctx, err)
 		if earlier := d.repeat.Swap(nil); earlier != nil && err == nil {
@@ -85,15 +84,6 @@ func (d *delivery) call(handlers context.Context) {
 	}
 }
 
-// flowKey returns the key of a flow's request, unless it could not stand in a tracestate.
-func (d *delivery) flowKey() string {
-	key := d.event.Headers[wire.FlowKeyHeader]
-	if len(key) > bounds.MaxConsumer || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '=' }) {
-		return ""
-	}
-	return key
-}
-
 // tooLarge returns a permanent failure if e is a stand-in for an event whose payload was too large to cross a leaf
 // node's link. It returns nil for any other event.
 func (pool *Pool) tooLarge(e *mesh.Event) *invoke.Failure {
@@ -106,34 +96,10 @@ func (pool *Pool) tooLarge(e *mesh.Event) *invoke.Failure {
 	return f
 }
 
-// lastAttempt returns the number of the attempt whose failure exhausts the event. A postponed run has a number too, but
-// does not count towards the limit. Within RetryFor, the last attempt is the next one at the earliest.
-func (d *delivery) lastAttempt() int {
-	failures := d.event.Failures
-	if d.record != nil {
-		rec := d.currentRecord()
-		failures = rec.RetryCount - rec.RetriesBefore
-	}
-	if d.functionIsDue() {
-		return d.attempt
-	}
-	left := max(d.r.sub.retries(&d.event)-failures-1, 0)
-	if d.spared {
-		left = max(left, 1)
-	}
-	return d.attempt + left
-}
-
-// mayHaveRun reports whether a handler may have been called for the event before.
-func (d *delivery) mayHaveRun() bool {
-	sentAgain := d.event.Republished || d.line.returned || d.onReplaySubject()
-	return d.meta.NumDelivered > 1 || d.attempt > 1 || sentAgain || d.half != nil
-}
-
 // noteStart records that the delivery's handler is about to run. A fair process counts a message as handled from then
 // on, so that it fills its slots quickly even if the handlers are slow.
 func (d *delivery) noteStart() {
-	if d.r.sub.FairBy == "" {
+	if d.sub.FairBy == "" {
 		return
 	}
 	s := &d.r.slots
@@ -163,7 +129,7 @@ func (d *delivery) startSpan(ctx context.Context) context.Context {
 	if tracer == nil {
 		return ctx
 	}
-	ctx, d.span = d.r.pool.openSpan(ctx, tracer, &d.event, d.r.sub.Name, d.attempt, d.meta.NumDelivered > 1)
+	ctx, d.span = d.r.pool.openSpan(ctx, tracer, &d.event, d.sub.Name, d.attempt, d.meta.NumDelivered > 1)
 	return ctx
 }
 
@@ -195,7 +161,7 @@ func (d *delivery) doubtSuccess(handlers context.Context) {
 		d.failure = invoke.Failed(mesh.CodeError, "the handler was cancelled")
 		return
 	}
-	if time.Since(d.startedAt) >= d.r.sub.Timeout && len(d.r.sub.Databases) == 0 {
+	if time.Since(d.startedAt) >= d.sub.Timeout && len(d.sub.Databases) == 0 {
 		d.r.lateSuccesses.Do(func() {
 			advice.LateSuccess.Warn(&d.r.log).Str("event_id", d.event.ID).Msg("handler returned nil after its Timeout, so the event counts as handled: if it stopped early, return ctx.Err()")
 		})
@@ -225,7 +191,7 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 	}
 	d.connection.release()
 	d.releasePermit()
-	d.undoStart(handlers)
+	d.amendRecord(handlers, d.recordWithoutStart(d.r.bus.Now()))
 	return true
 }
 
@@ -233,7 +199,7 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 func (d *delivery) Origin() lineage.Origin {
 	e := d.shown()
 	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
-	return lineage.Origin{ID: cmp.Or(e.Headers[mesh.PublishedIDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
+	return lineage.Origin{ID: d.originID(), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
 }
 
 // Header serves [lineage.Header].
@@ -247,7 +213,7 @@ func (d *delivery) Header(name string) string {
 // maxContentAge is how long a message in memory is trusted not to have been erased.
 const maxContentAge = 2 * time.Second
 
-// MaySend implements [sibling.HeldEvent].
+// MaySend implements [HeldEvent].
 func (d *delivery) MaySend(ctx context.Context) bool {
 	if d.mayBeErased(ctx) || d.mayBeSuperseded(ctx) || d.r.gate.closed(ctx) {
 		return false
@@ -284,10 +250,10 @@ func (d *delivery) mayBeErased(ctx context.Context) bool {
 
 // mayBeSuperseded reports whether an operator has replayed, skipped or marked the event since its message was sent.
 func (d *delivery) mayBeSuperseded(ctx context.Context) bool {
-	if !d.r.pool.decided.MayHave(d.r.sub.Name, d.event.ID) {
+	if !d.r.pool.decided.MayHave(d.sub.Name, d.event.ID) {
 		return false
 	}
-	rec, _, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)
+	rec, _, err := d.r.ledger.Record(ctx, d.sub.Name, d.event.ID)
 	return err != nil || rec != nil && rec.Generation > d.event.Generation
 }
 
@@ -326,13 +292,13 @@ func (d *delivery) currentRun() (_ roster.Run, found bool) {
 
 // runBegan returns the start of the run that has this deadline.
 func (d *delivery) runBegan(deadline int64) time.Time {
-	return d.r.began.Add(time.Duration(deadline) - d.r.sub.Timeout - abandonAfter)
+	return d.r.began.Add(time.Duration(deadline) - d.sub.Timeout - abandonAfter)
 }
 
 func (d *delivery) runSince(began time.Time) roster.Run {
 	return roster.Run{
-		Subscription: d.r.sub.Name, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
-		Tenant: d.share.tenant.name, Fair: d.r.sub.FairBy != "", CanCancel: d.r.sub.canCancel(),
+		Subscription: d.sub.Name, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
+		Tenant: d.share.tenant.name, Fair: d.sub.FairBy != "", CanCancel: d.sub.canCancel(),
 		AggregateType: d.event.AggregateType, AggregateID: d.event.AggregateID,
 	}
 }
@@ -352,7 +318,7 @@ func (d *delivery) abandon(handlers context.Context) {
 	}
 	d.r.slots.noteResult(d, true)
 	d.abandoned.Store(true)
-	d.r.sub.reviewShares()
+	d.sub.reviewShares()
 	if d.r.slots.abandonSlot(handlers, d) {
 		d.slotState = abandonedHandler
 	}
@@ -360,6 +326,6 @@ func (d *delivery) abandon(handlers context.Context) {
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
 	go func() {
 		defer d.r.running.Done()
-		d.settle(handlers, invoke.Failed(mesh.CodeTimeout, "handler did not return within its Timeout of %s and ignores its context", d.r.sub.Timeout))
+		d.settle(handlers, invoke.Failed(mesh.CodeTimeout, "handler did not return within its Timeout of %s and ignores its context", d.sub.Timeout))
 	}()
 }

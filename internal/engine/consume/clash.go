@@ -64,7 +64,7 @@ func (w *connectionWait) SetApart(ctx context.Context, earlier handlerdb.Repeat)
 	}
 	reused, err := d.sharesOutboxWith(ctx, action.Digest(*earlier.Digest))
 	if reused {
-		d.ownSuffix.Store(new(string(action.SuffixOf(d.shown(), d.Origin().ID))))
+		d.ownSuffix.Store(new(string(action.SuffixOf(d.shown(), d.originID()))))
 	}
 	return reused, err
 }
@@ -74,30 +74,30 @@ func (w *connectionWait) NoteRepeat(r handlerdb.Repeat) { w.d.repeat.Store(&r) }
 
 // overridesClash reports whether an operator has replayed the event after a clash. A later generation does not prove
 // that, since the relay makes one too, as after a failover.
-func (d *delivery) overridesClash() bool {
-	if d.record == nil {
+func (a *facts) overridesClash() bool {
+	if a.record == nil {
 		return false
 	}
-	isClash := func(a mesh.Attempt) bool { return a.ErrorCode == action.CodeClash }
-	return d.record.ClashReplayed || isOperatorsReplay(d.record) && slices.ContainsFunc(d.record.Attempts, isClash)
+	isClash := func(run mesh.Attempt) bool { return run.ErrorCode == action.CodeClash }
+	return a.record.ClashReplayed || isOperatorsReplay(a.record) && slices.ContainsFunc(a.record.Attempts, isClash)
 }
 
 // ownKeyHasClashed is false if only something that the handler writes has clashed.
-func (d *delivery) ownKeyHasClashed() bool {
-	return d.record.ClashesWith != "" || d.event.Consumer == action.CommandsConsumer
+func (a *facts) ownKeyHasClashed() bool {
+	return a.record.ClashesWith != "" || a.event.Consumer == action.CommandsConsumer
 }
 
 // suffix returns the suffix for the keys that the event's handler writes, or "".
-func (d *delivery) suffix() string {
-	inherited := d.event.Headers[action.Header]
-	if !d.overridesClash() {
+func (a *facts) suffix() string {
+	inherited := a.event.Headers[action.Header]
+	if !a.overridesClash() {
 		return inherited
 	}
 	// If only a follow-up has clashed, the event keeps the suffix of its siblings, which may start the same flow.
-	if inherited != "" && !d.ownKeyHasClashed() {
+	if inherited != "" && !a.ownKeyHasClashed() {
 		return inherited
 	}
-	return string(action.SuffixOf(d.shown(), d.Origin().ID))
+	return string(action.SuffixOf(a.shown(), a.originID()))
 }
 
 func (d *delivery) withSuffix(ctx context.Context) context.Context {

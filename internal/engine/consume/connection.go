@@ -125,7 +125,7 @@ func (w *connectionWait) shouldGiveUp() bool {
 }
 
 func (w *connectionWait) isNewlyDecided() bool {
-	return !w.decided && w.d.r.pool.decided.Has(w.d.r.sub.Name, w.d.event.ID)
+	return !w.decided && w.d.r.pool.decided.Has(w.d.sub.Name, w.d.event.ID)
 }
 
 // missedDecision reads the event's record if the watcher may not know of a decision during the wait.

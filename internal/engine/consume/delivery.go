@@ -2,7 +2,6 @@ package consume
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,24 +12,17 @@ import (
 	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/limiter"
-	"jetmesh/internal/engine/meshtype"
-	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/natsx/roster"
-	"jetmesh/mesh"
 )
 
 // A delivery is one message that a runner has received and not yet acked, nak'd or terminated.
 type delivery struct {
+	facts
+
 	r             *runner
-	msg           message
-	meta          metadata
-	memory        int // bytes that the message occupies
-	activeIndex   int // 1 + the index in heartbeats.active; 0 if it is not listed
-	event         mesh.Event
-	record        *meshtype.Record // nil if the event has never failed at this subscription
-	revision      uint64           // the record's KV revision
-	attempt       int
-	startedAt     time.Time
+	memory        int             // bytes that the message occupies
+	activeIndex   int             // 1 + the index in heartbeats.active; 0 if it is not listed
+	revision      uint64          // the record's KV revision
 	readAt        time.Time       // when the process got the message's content
 	interruptions uint64          // the runner's count of disconnects and stalls when the message arrived
 	streamCreated time.Time       // creation time of the stream that delivered the message
@@ -38,17 +30,13 @@ type delivery struct {
 	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
 	failure       *invoke.Failure // the handler's result; nil for success
 	permit        *limiter.Permit // set while the delivery holds a share of the subscription's Limit
-	note          string          // the text that the handler gave to mesh.Delivery.Note
 	firstCall     Call            // saves the usual event an allocation
 	span          trace.Span      // the handler's span; nil without tracing
 
-	line            lineMarks
 	isRepeat        bool // an earlier delivery of a head may have run its handler
 	predatesRestart bool // an earlier run of the server may have delivered the message
 	starved         bool // it has waited in vain for a connection
 	passesOn        bool // its previous delivery has, here; another nak reaches the next process in turn
-	run             *run // nil unless the message has several events
-	isCarried       bool // the event is not the first of its run
 
 	kept        atomic.Pointer[settlement] // see [delivery.keepWhileHanging]
 	hasReturned atomic.Bool                // the abandoned handler has ended
@@ -56,13 +44,9 @@ type delivery struct {
 	connection connection                       // set while a transactional handler holds a database connection
 	awaitsNote atomic.Bool                      // a transactional handler's run is inserting its inbox note
 	committing atomic.Bool                      // a transactional handler has succeeded, and its commit has begun
-	repeat     atomic.Pointer[handlerdb.Repeat] // see [sibling.Recall.NoteRepeat]
-	clash      atomic.Pointer[clashError]       // set if that note is of another action
-	runSuffix  string                           // see [delivery.suffix]; set before the deadline, after which the record may change
-	ownSuffix  atomic.Pointer[string]           // see [sibling.Recall.SetApart]
-	half       *gather.Half                     // set once the event's batch was split
-	spared     bool                             // the run began within RetryFor, so its failure does not exhaust the event
-	lastCall   *invoke.LastCall                 // set if the run is of OnExhausted
+	repeat     atomic.Pointer[handlerdb.Repeat] // see [handlerdb.Recall.NoteRepeat]
+	runSuffix  string                           // see [facts.suffix]; set before the deadline, after which the record may change
+	ownSuffix  atomic.Pointer[string]           // see [handlerdb.Recall.SetApart]
 	share      slotShare
 	counted    bool // in the prefetch; the slots' mutex guards it
 
@@ -70,13 +54,16 @@ type delivery struct {
 	seat            *gather.Seat // nil without batch handlers; written only by the delivery's goroutine
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
-	abandoned       atomic.Bool // its handler has ignored its context
-	carriesFunction bool        // see [delivery.carryFunctionOver]
-	reportedWorking bool        // the outbox was told that this process is working on the event
+	reportedWorking bool // the outbox was told that this process is working on the event
 	turn            turn
 
 	cancel    context.CancelCauseFunc // ends the handler's context; set before deadline
 	cancelled roster.CancelResult     // "" unless an operator has cancelled the run; mu guards it
+}
+
+// newDelivery returns a delivery that has no message yet.
+func (r *runner) newDelivery() *delivery {
+	return &delivery{r: r, facts: facts{sub: r.sub, names: r.bus.Names, instance: r.bus.Instance, startedAt: time.Now()}}
 }
 
 // handle runs the message's handler, settles it, and returns the worker's next task. handlers is the context that the
@@ -96,23 +83,6 @@ func (d *delivery) handle(handlers context.Context, w worker) (next task) {
 	freeWorker = w
 	return next
 }
-
-// onReplaySubject reports whether the message was sent to this subscription alone.
-func (d *delivery) onReplaySubject() bool {
-	return strings.HasPrefix(strings.TrimPrefix(d.msg.Subject(), d.r.bus.Names.Prefix()), ".replay.")
-}
-
-// publishedAt is zero for a replay or a refill. A retry that has waited in its row comes on the same subject, but
-// raises no generation.
-func (d *delivery) publishedAt() time.Time {
-	if d.onReplaySubject() && d.event.Generation > 0 {
-		return time.Time{}
-	}
-	return d.meta.Timestamp
-}
-
-// shown returns the event as its handler and its inbox note have it.
-func (d *delivery) shown() *mesh.Event { return taps.Original(&d.event) }
 
 // faultPoint is called between the steps of a delivery. Crash tests set it, before anything runs, to kill the process
 // there.

@@ -39,7 +39,8 @@
 //	pull prefetch slots worker budget    fetching messages, and giving them to goroutines
 //	suspects hung                        handlers that may kill their process, or do not return
 //	delivery admit call settle           one message, and its three phases
-//	retryfor                             retries after the last attempt
+//	facts record failurelog              what a delivery knows, and the failure record and the log that it leaves
+//	handler                              the engine's side of a mesh.Delivery
 //	exhaustion                           OnExhausted, with its protocol
 //	outcomes heartbeat                   the writer of outcomes, acks and naks; keeping messages alive
 //	recall                               lost deliveries and acks, see package recall
@@ -47,7 +48,7 @@
 //	pausegate connection*                the waits before a handler starts; see also package limiter
 //	batch                                handlers that take several events, see package gather
 //	fair*                                FairBy: a shorter prefetch, and the tenants' shares of the slots
-//	passover unhandled                   events that get no handler here
+//	unhandled                            events that get no handler here
 //	repairs                              keeping order while a restored database is repaired; see also package markkeeper
 //	database divided                     running only on the database that it is bound to; see also package binding
 //	clash                                events whose key another action has had; see also package action

@@ -65,29 +65,29 @@ const (
 )
 
 // function returns the OnExhausted of the event's handler, or nil.
-func (d *delivery) function() Handler {
-	if d.r.sub.OnExhausted == nil {
+func (a *facts) function() Handler {
+	if a.sub.OnExhausted == nil {
 		return nil
 	}
-	return d.r.sub.OnExhausted[d.r.sub.route(&d.event)]
+	return a.sub.OnExhausted[a.sub.route(&a.event)]
 }
 
 // functionIsDue reports whether the delivery runs the function instead of the handler.
-func (d *delivery) functionIsDue() bool {
-	return d.record != nil && d.record.Generation == d.event.Generation && ledger.FunctionIsDue(d.record)
+func (a *facts) functionIsDue() bool {
+	return a.record != nil && a.record.Generation == a.event.Generation && ledger.FunctionIsDue(a.record)
 }
 
 // carryFunctionOver makes the function due in the generation in which a repair has sent its event again. The start of its
 // run stores that. A refill asks for the handler.
-func (d *delivery) carryFunctionOver() {
-	if d.record == nil || d.record.Generation >= d.event.Generation || d.function() == nil || d.isRefill() {
+func (a *facts) carryFunctionOver(now time.Time) {
+	if a.record == nil || a.record.Generation >= a.event.Generation || a.function() == nil || a.isRefill() {
 		return
 	}
-	ran := ledger.FunctionRan(d.record)
-	if !ran && !ledger.FunctionIsDue(d.record) {
+	ran := ledger.FunctionRan(a.record)
+	if !ran && !ledger.FunctionIsDue(a.record) {
 		return
 	}
-	rec := d.currentRecord()
+	rec := a.currentRecord(now)
 	if ran {
 		rec.OnExhausted = meshtype.Exhaustion{State: meshtype.ExhaustionDue, Code: rec.ErrorCode, Message: rec.ErrorMessage, Replay: rec.OnExhausted.Replay}
 	}
@@ -95,14 +95,14 @@ func (d *delivery) carryFunctionOver() {
 	rec.Exhausted = false
 	rec.WaitsInOutbox = false
 	rec.NextRetryAt = rec.UpdatedAt
-	d.record = rec
-	d.carriesFunction = true
+	a.record = rec
+	a.carriesFunction = true
 }
 
 // rememberReplay notes an operator's replay in a copy of the record, since the next result replaces the record's status.
-func (d *delivery) rememberReplay(rec *meshtype.Record) {
-	rec.ClashReplayed = d.overridesClash()
-	if isOperatorsReplay(rec) && rec.Generation > rec.OnExhausted.Replay.Generation && d.function() != nil {
+func (a *facts) rememberReplay(rec *meshtype.Record) {
+	rec.ClashReplayed = a.overridesClash()
+	if isOperatorsReplay(rec) && rec.Generation > rec.OnExhausted.Replay.Generation && a.function() != nil {
 		rec.OnExhausted.Replay = meshtype.Replay{Generation: rec.Generation, At: rec.UpdatedAt}
 	}
 }
@@ -112,44 +112,44 @@ func isOperatorsReplay(rec *meshtype.Record) bool {
 }
 
 // withFunction returns what a run calls if its handler has a function, and the context for that.
-func (d *delivery) withFunction(ctx context.Context, handler Handler) (context.Context, Handler) {
-	fn := d.function()
-	if d.functionIsDue() {
-		due := d.record.OnExhausted
-		d.lastCall = &invoke.LastCall{Cause: &invoke.CodedError{Code: due.Code, Text: due.Message}}
-		ctx = invoke.WithLastCall(ctx, d.lastCall)
+func (a *facts) withFunction(ctx context.Context, handler Handler, now time.Time) (context.Context, Handler) {
+	fn := a.function()
+	if a.functionIsDue() {
+		due := a.record.OnExhausted
+		a.lastCall = &invoke.LastCall{Cause: &invoke.CodedError{Code: due.Code, Text: due.Message}}
+		ctx = invoke.WithLastCall(ctx, a.lastCall)
 		handler = fn
 		if fn == nil {
-			return ctx, d.missFunction
+			return ctx, a.missFunction
 		}
 	}
-	if fn == nil || d.r.sub.database(&d.event) == nil {
+	if fn == nil || a.sub.database(&a.event) == nil {
 		return ctx, handler
 	}
-	fence := &handlerdb.Fence{Generation: d.event.Generation}
-	if d.record != nil {
-		if replay := d.currentRecord().OnExhausted.Replay; replay.Generation > 0 {
+	fence := &handlerdb.Fence{Generation: a.event.Generation}
+	if a.record != nil {
+		if replay := a.currentRecord(now).OnExhausted.Replay; replay.Generation > 0 {
 			fence.ReplayedIn = replay.Generation
-			fence.ReplayedAt = time.Now().Add(replay.At.Sub(d.r.bus.Now()))
+			fence.ReplayedAt = time.Now().Add(replay.At.Sub(now))
 		}
 	}
 	return handlerdb.WithFence(ctx, fence), handler
 }
 
-// CheckFence implements [sibling.Recall].
+// CheckFence implements [handlerdb.Recall].
 func (w *connectionWait) CheckFence(ctx context.Context, earlier handlerdb.Repeat) error {
 	return w.d.checkRepeat(ctx, &earlier)
 }
 
 // missFunction stands in for a function that only other processes have, as during a deploy.
-func (d *delivery) missFunction(context.Context, *Call) error {
-	return fmt.Errorf("process %s has no OnExhausted for this event", d.r.bus.Instance)
+func (a *facts) missFunction(context.Context, *Call) error {
+	return fmt.Errorf("process %s has no OnExhausted for this event", a.instance)
 }
 
 // makeFunctionDue plans the function's run, if the handler's failure f has exhausted rec.
-func (d *delivery) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
+func (a *facts) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
 	rec.OnExhausted = meshtype.Exhaustion{Replay: rec.OnExhausted.Replay}
-	if !rec.Exhausted || d.function() == nil {
+	if !rec.Exhausted || a.function() == nil {
 		return
 	}
 	switch f.Code {
@@ -164,16 +164,8 @@ func (d *delivery) makeFunctionDue(rec *meshtype.Record, f *invoke.Failure) {
 	rec.WaitsInOutbox = false
 }
 
-// awaitRoom delays the event of a record that could not be stored. Without the record, its next run is the handler's.
-func (d *delivery) awaitRoom(rec *meshtype.Record) {
-	if ledger.FunctionIsDue(rec) {
-		rec.NextRetryAt = rec.UpdatedAt.Add(d.r.sub.Backoff.Cap)
-		d.r.meters.overtime.Inc()
-	}
-}
-
 // startsAsSuspect reports whether the function's latest run has crashed, and may do so again.
-func (d *delivery) startsAsSuspect() bool { return d.functionIsDue() && d.record.OnExhausted.Crashed }
+func (a *facts) startsAsSuspect() bool { return a.functionIsDue() && a.record.OnExhausted.Crashed }
 
 func functionCrash() *invoke.Failure {
 	return invoke.Failed(mesh.CodeCrashLoop, "it was started and never finished: it may kill its process")
@@ -181,88 +173,50 @@ func functionCrash() *invoke.Failure {
 
 // countsAsRun reports whether the function's result is final or a failure. A wait of its own or for a hung handler is a
 // failure, because it must not delay the alert.
-func (d *delivery) countsAsRun(f *invoke.Failure, took time.Duration) bool {
-	return f == nil || !f.Postponed || isPostponed(f) || f.NotCalled && took >= d.r.sub.Timeout
+func (a *facts) countsAsRun(f *invoke.Failure, took time.Duration) bool {
+	return f == nil || !f.Postponed || isPostponed(f) || f.NotCalled && took >= a.sub.Timeout
 }
 
-// settleFunction is [delivery.settle] for a run of the function.
-func (d *delivery) settleFunction(handlers context.Context, f *invoke.Failure, took time.Duration) {
-	for stored := false; !stored; {
-		rec := d.recordAfterFunction(f, took)
-		switch d.storeRecord(handlers, rec) {
-		case storeCancelled:
-			d.r.slots.forget(d)
-			return
-		case storeDone, storeFull:
-			d.record = rec
-			stored = true
-		case storeConflict:
-			if !d.followOtherDelivery(handlers, f) {
-				return
-			}
-		}
+// afterFunctionConflict is [facts.afterConflict] for a run of the function.
+func (a *facts) afterFunctionConflict(res result) plan {
+	if a.functionIsDue() && (res.failure == nil || ledger.LastAttempt(a.record) < a.attempt) {
+		attempt := max(a.attempt, ledger.LastAttempt(a.record)+1)
+		return plan{attempt: attempt, store: a.recordAfterFunction(res, attempt)}
 	}
-	reachFaultPoint("recorded")
-	switch rec := d.record; {
-	case rec.Status == meshtype.RecordDispatched:
-		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(rec), answer: (*message).Ack})
-	case rec.Exhausted:
-		d.count(attemptDead)
-		d.deadLetter(handlers)
-	default:
-		d.count(attemptFailed)
-		d.countOvertime(rec)
-		d.logFailure(handlers, rec)
-		d.retry(handlers)
-	}
-}
-
-// followOtherDelivery reads a record that somebody else has changed. It reports whether this run's result still counts,
-// and otherwise answers the message.
-func (d *delivery) followOtherDelivery(handlers context.Context, f *invoke.Failure) bool {
-	if !d.loadRecord(handlers) {
-		return false
-	}
-	if d.functionIsDue() && (f == nil || ledger.LastAttempt(d.record) < d.attempt) {
-		d.attempt = max(d.attempt, ledger.LastAttempt(d.record)+1)
-		return true
-	}
-	d.count(attemptUncounted)
-	if !d.applyRecord(handlers) {
-		d.putBack(handlers)
-	}
-	return false
+	p := a.byRecord(res.now)
+	p.counts = attemptUncounted
+	p.answer = cmp.Or(p.answer, nak)
+	return p
 }
 
 // recordAfterFunction returns the failure record as it is after this run of the function.
-func (d *delivery) recordAfterFunction(f *invoke.Failure, took time.Duration) *meshtype.Record {
-	rec := d.currentRecord()
+func (a *facts) recordAfterFunction(res result, attempt int) *meshtype.Record {
+	f, rec := res.failure, a.currentRecord(res.now)
 	due := &rec.OnExhausted
-	run := mesh.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
+	run := mesh.Attempt{Number: attempt, Generation: rec.Generation, Instance: a.instance, StartedAt: a.startedAt, Duration: res.took}
 	if f == nil {
-		run.ErrorMessage = bounds.Clip(cmp.Or(d.lastCall.Note, d.note), bounds.MaxErrorText)
+		run.ErrorMessage = bounds.Clip(cmp.Or(a.lastCall.Note, a.note), bounds.MaxErrorText)
 	}
 	switch {
-	case f == nil && d.lastCall.Handled:
-		ledger.Conclude(rec, run, nil, d.r.sub.Backoff)
+	case f == nil && a.lastCall.Handled:
+		ledger.Conclude(rec, run, nil, a.sub.Backoff)
 		due.State = meshtype.ExhaustionDealtWith
 	case f == nil:
 		run.ErrorCode = invoke.CodeOnExhaustedRan
 		ledger.ConcludeFunction(rec, run, due.Code, due.Message, time.Time{})
 		due.State = meshtype.ExhaustionRan
 	default:
-		d.countFunctionFailure(rec, run, f)
+		a.countFunctionFailure(rec, run, f)
 	}
 	if due.State != meshtype.ExhaustionDue {
 		due.Message = ""
 	}
-	rec.WaitsInOutbox = d.shouldWaitInRow(rec)
+	rec.WaitsInOutbox = a.shouldWaitInRow(rec)
 	return rec
 }
 
 // countFunctionFailure adds a failed run to rec, and plans the next one if there is time left.
-func (d *delivery) countFunctionFailure(rec *meshtype.Record, run mesh.Attempt, f *invoke.Failure) {
+func (a *facts) countFunctionFailure(rec *meshtype.Record, run mesh.Attempt, f *invoke.Failure) {
 	due := &rec.OnExhausted
 	due.Since = cmp.Or(due.Since, rec.UpdatedAt)
 	due.Failures++
@@ -272,17 +226,17 @@ func (d *delivery) countFunctionFailure(rec *meshtype.Record, run mesh.Attempt, 
 
 	run.ErrorCode = invoke.CodeOnExhaustedFailed
 	run.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)
-	if clash := d.clash.Load(); clash != nil {
+	if clash := a.clash.Load(); clash != nil {
 		rec.ClashesWith = clash.earlier
 	}
 	if f.Code == action.CodeClash || f.Code == invoke.CodeCommittedEarly {
 		run.ErrorCode = f.Code // a replay looks for it
 	}
 
-	over := rec.UpdatedAt.Sub(due.Since) >= max(d.r.sub.RetryFor, minFunctionRetryFor)
-	if d.function() == nil {
+	over := rec.UpdatedAt.Sub(due.Since) >= max(a.sub.RetryFor, minFunctionRetryFor)
+	if a.function() == nil {
 		due.MissingSince = cmp.Or(due.MissingSince, rec.UpdatedAt)
-		over = rec.UpdatedAt.Sub(due.MissingSince) >= d.r.sub.AwaitHandler
+		over = rec.UpdatedAt.Sub(due.MissingSince) >= a.sub.AwaitHandler
 	} else {
 		due.MissingSince = time.Time{}
 	}
@@ -293,11 +247,11 @@ func (d *delivery) countFunctionFailure(rec *meshtype.Record, run mesh.Attempt, 
 	case f.Delay >= 0:
 		next = rec.UpdatedAt.Add(f.Delay)
 	default:
-		next = rec.UpdatedAt.Add(d.r.sub.Backoff.Delay(due.Failures))
+		next = rec.UpdatedAt.Add(a.sub.Backoff.Delay(due.Failures))
 	}
 	both := fmt.Sprintf("OnExhausted failed: %s; the handler had failed with %s: %s", summary(f.Text), due.Code, summary(due.Message))
 	ledger.ConcludeFunction(rec, run, run.ErrorCode, both, next)
-	if d.event.Source != "" {
+	if a.event.Source != "" {
 		rec.Attempts = rec.Attempts[max(len(rec.Attempts)-attemptsKeptInOutage-1, 0):]
 	}
 }

@@ -38,7 +38,7 @@ func TestFairProcessPullsWhileItsRedeliveriesWaitForNATS(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan bool)
 			go func() {
-				done <- wait(&delivery{r: r, event: mesh.Event{ID: "e1"}, meta: metadata{NumDelivered: 2}}, ctx)
+				done <- wait(&delivery{r: r, facts: facts{sub: r.sub, event: mesh.Event{ID: "e1"}, meta: metadata{NumDelivered: 2}}}, ctx)
 			}()
 			select {
 			case <-asked:

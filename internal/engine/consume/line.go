@@ -42,7 +42,7 @@ func (d *delivery) returnIfInDoubt(ctx context.Context) bool {
 	case d.predatesRestart && d.meta.NumDelivered == 1: // if a process runs it, its heartbeats or its ack come first
 		d.finish(ctx, settlement{answer: nakAfter(reclaimTime)})
 	default:
-		d.returnToRow(ctx, d.attempt)
+		d.perform(ctx, new(d.returnToRow(d.attempt)))
 	}
 	return true
 }
@@ -56,36 +56,18 @@ func (d *delivery) isInDoubt() bool {
 	case !d.hasRow():
 		return false
 	case !d.line.isHead: // a refill's row is settled, and cannot take the event back
-		return d.r.sub.Ordered && d.msg.Headers().Get(wire.HeaderAfter) != wire.AfterAnything && !wire.IsRefillByRecord(&d.event, d.onReplaySubject(), status)
+		return d.sub.Ordered && d.msg.Headers().Get(wire.HeaderAfter) != wire.AfterAnything && !wire.IsRefillByRecord(&d.event, d.onReplaySubject(), status)
 	case !d.mayHaveBeenTaken():
 		return false
 	case d.run != nil: // any of its events may have crashed a process, unless the first has yet to succeed
 		return d.isCarried || status != meshtype.RecordFailed
 	}
-	return status == "" && d.r.sub.database(&d.event) == nil // a success would be in the record or the inbox
+	return status == "" && d.sub.database(&d.event) == nil // a success would be in the record or the inbox
 }
 
 // mayHaveBeenTaken reports whether another delivery of the message may have run a handler.
 func (d *delivery) mayHaveBeenTaken() bool {
 	return d.isRepeat || d.interruptions != d.r.interruptions()
-}
-
-// returnToRow acks the message without a run. Unless attempt is 0, the relay sends the event again in its turn.
-func (d *delivery) returnToRow(ctx context.Context, attempt int) {
-	o := d.outcome()
-	o.Attempt = attempt
-	o.Code = wire.CodeReturned
-	o.Postponed = true
-	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: (*message).Ack})
-}
-
-// dropObsolete acks a message whose row has moved on. A line waits for an outcome even then.
-func (d *delivery) dropObsolete(ctx context.Context) {
-	if d.line.isHead {
-		d.returnToRow(ctx, 0)
-		return
-	}
-	d.finish(ctx, settlement{answer: (*message).Ack})
 }
 
 // handedBack lists the heads that this process has nak'd without a success. If their next delivery comes here, nobody
@@ -156,7 +138,7 @@ func (s *serverRun) meet(r *runner) (name string, since time.Time) {
 
 // cancelIfCutOff ends the run of a head that NATS is about to give to another process.
 func (d *delivery) cancelIfCutOff(disconnected time.Duration) {
-	if d.line.isHead && disconnected > d.r.sub.AckWait/2 && d.deadline.Load() != 0 && d.r.sub.database(&d.event) == nil {
+	if d.line.isHead && disconnected > d.sub.AckWait/2 && d.deadline.Load() != 0 && d.sub.database(&d.event) == nil {
 		d.cancel(nats.ErrDisconnected)
 	}
 }
@@ -185,7 +167,7 @@ func (r *runner) durableCreatedAt() time.Time {
 // keepWhileHanging delays the retry of a head whose plain handler was abandoned and still runs, and reports whether it
 // did. The retry could succeed, and the abandoned handler would then write after later events.
 func (d *delivery) keepWhileHanging(ctx context.Context, s settlement) bool {
-	if !d.line.isHead || !d.abandoned.Load() || s.outcome.Exhausted || d.r.sub.database(&d.event) != nil || ctx.Err() != nil {
+	if !d.line.isHead || !d.abandoned.Load() || s.outcome.Exhausted || d.sub.database(&d.event) != nil || ctx.Err() != nil {
 		return false
 	}
 	if !s.outcome.Postponed && !d.isCarried { // the row shows the failure, and goes on waiting for this message

@@ -29,26 +29,26 @@ const (
 )
 
 // parse reads the message's event, or the first of its run.
-func (d *delivery) parse() (err error) {
-	header, data := d.msg.Headers(), d.msg.Data()
+func (a *facts) parse() (err error) {
+	header, data := a.msg.Headers(), a.msg.Data()
 	if parts, _ := cloudevent.ParseRun(header, data); parts != nil { // ParseMessage reports the error
-		d.run = &run{rest: parts[1:], began: time.Now()}
+		a.run = &run{rest: parts[1:], began: time.Now()}
 		header, data = parts[0].Header, parts[0].Data
 	}
-	d.event, err = mesh.ParseMessage(header, data)
+	a.event, err = mesh.ParseMessage(header, data)
 	return err
 }
 
 // lacksRun reports whether the message stands in for a run that was too large for a leaf node's link. Its events may fit.
-func (d *delivery) lacksRun() bool {
-	return d.run == nil && d.msg.Headers().Get(cloudevent.HdrRun) != ""
+func (a *facts) lacksRun() bool {
+	return a.run == nil && a.msg.Headers().Get(cloudevent.HdrRun) != ""
 }
 
 // fitsRun reports whether a carried event's outcome can be stored with the earlier ones.
-func (d *delivery) fitsRun() bool { return !d.isCarried || d.onceInboxName() == d.run.inbox }
+func (a *facts) fitsRun() bool { return !a.isCarried || a.onceInboxName() == a.run.inbox }
 
 // isFollowed reports whether a later event of the aggregate waits for this one.
-func (d *delivery) isFollowed() bool { return d.line.followed || d.run != nil && len(d.run.rest) > 0 }
+func (a *facts) isFollowed() bool { return a.line.followed || a.run != nil && len(a.run.rest) > 0 }
 
 // continueRun queues the run's next event after a success, and reports whether it did.
 func (d *delivery) continueRun(ctx context.Context, s settlement) bool {
@@ -60,8 +60,8 @@ func (d *delivery) continueRun(ctx context.Context, s settlement) bool {
 	}
 	part := run.rest[0]
 	next := &delivery{
-		r: d.r, meta: d.meta, line: d.line, run: run, isCarried: true, startedAt: time.Now(),
-		readAt: d.readAt, interruptions: d.interruptions, incarnation: d.incarnation, streamCreated: d.streamCreated,
+		facts: facts{sub: d.sub, names: d.names, instance: d.instance, meta: d.meta, line: d.line, run: run, isCarried: true, startedAt: time.Now()},
+		r:     d.r, readAt: d.readAt, interruptions: d.interruptions, incarnation: d.incarnation, streamCreated: d.streamCreated,
 	}
 	next.meta.NumDelivered = 1 // an earlier delivery has started no event but the first
 	next.msg.nc = d.msg.nc
@@ -96,12 +96,12 @@ func (d *delivery) continueRun(ctx context.Context, s settlement) bool {
 
 // endRun adds the earlier successes to the settlement of a carried event. Their message must not come back, so it is acked
 // even if this event has no outcome.
-func (d *delivery) endRun(s settlement) settlement {
-	s.earlier = d.run.succeeded
-	s.inbox = d.run.inbox
+func (a *facts) endRun(s settlement) settlement {
+	s.earlier = a.run.succeeded
+	s.inbox = a.run.inbox
 	if s.source == "" {
 		last := len(s.earlier) - 1
-		s.source = d.event.Source
+		s.source = a.event.Source
 		s.outcome = s.earlier[last]
 		s.earlier = s.earlier[:last]
 		s.answer = (*message).Ack

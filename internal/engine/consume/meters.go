@@ -7,17 +7,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/engine/meshtype"
 	"jetmesh/mesh"
 )
 
-// Values of the metric label "outcome". Dashboards and alerts depend on their names.
+// An attemptKind is a value of the metric label "outcome". Dashboards and alerts depend on their names.
+type attemptKind int
+
 const (
-	attemptSucceeded = iota // the handler returned nil
-	attemptFailed           // another attempt follows
-	attemptDead             // the event is exhausted: a dead letter
-	attemptUncounted        // cancelled at shutdown, or another delivery of the event finished first
+	noAttempt        attemptKind = iota // the handler has not run
+	attemptSucceeded                    // the handler returned nil
+	attemptFailed                       // another attempt follows
+	attemptDead                         // the event is exhausted: a dead letter
+	attemptUncounted                    // cancelled at shutdown, or another delivery of the event finished first
 )
 
 var attemptOutcomes = [...]string{"succeeded", "failed", "dead", "uncounted"}
@@ -156,14 +157,4 @@ func (s *subscriptionMeters) route(e *mesh.Event) *routeMeters {
 		return rm
 	}
 	return s.other
-}
-
-func attemptOutcome(f *invoke.Failure, r *meshtype.Record) int {
-	switch {
-	case f == nil:
-		return attemptSucceeded
-	case r.Exhausted:
-		return attemptDead
-	}
-	return attemptFailed
 }

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"jetmesh/internal/engine/handlerdb"
 	"jetmesh/internal/engine/markkeeper"
 	"jetmesh/internal/engine/marks"
@@ -79,14 +77,14 @@ const (
 func (d *delivery) repairStep() repairStep {
 	keepers := d.r.pool.keepers
 	repairs := keepers.Repairs()
-	if repairs.Stops(d.r.sub.Name) {
+	if repairs.Stops(d.sub.Name) {
 		return runLater
 	}
-	if d.event.Type == wire.FlowTimerType && keepers.CanWait(d.r.sub.Name) && keepers.HoldsTimers(d.r.sub.database(&d.event)) {
+	if d.event.Type == wire.FlowTimerType && keepers.CanWait(d.sub.Name) && keepers.HoldsTimers(d.sub.database(&d.event)) {
 		return runLater // the relay has sent it before it knew of the repair
 	}
 	loss := repairs.Approved(d.event.Consumer)
-	if loss == nil || !d.r.sub.Ordered {
+	if loss == nil || !d.sub.Ordered {
 		return runNow
 	}
 	switch part := loss.Asked(d.event.Source); {
@@ -109,14 +107,9 @@ func (d *delivery) yieldToRepair(ctx context.Context) bool {
 	case runLater:
 		d.finish(ctx, settlement{answer: nakAfter(repairPause)})
 	case runResent:
-		d.returnToRow(ctx, d.attempt)
+		d.perform(ctx, new(d.returnToRow(d.attempt)))
 	}
 	return true
-}
-
-// isRefill reports whether the message is a refill's, which no row would send again.
-func (d *delivery) isRefill() bool {
-	return wire.IsRefillByID(&d.event, d.msg.Headers().Get(nats.MsgIdHdr), d.r.sub.Name)
 }
 
 // ComparesMark implements [sibling.Recall].
@@ -129,21 +122,21 @@ func (w *connectionWait) ComparesMark() bool {
 // are asked last, because a doubt ends only once they are known.
 func (w *connectionWait) AwaitsRepair(ctx context.Context, s handlerdb.Session) bool {
 	d := w.d
-	if d.r.pool.bindings[d.r.sub.Name].holdsBack() {
+	if d.r.pool.bindings[d.sub.Name].holdsBack() {
 		if d.permit != nil {
 			d.r.limiter.Refund(d.permit)
 		}
 		return true
 	}
-	keepers, db := d.r.pool.keepers, d.r.sub.database(&d.event)
+	keepers, db := d.r.pool.keepers, d.sub.database(&d.event)
 	if keepers.Doubts(ctx, db, s) || d.repairStep() != runNow {
 		return true
 	}
-	return d.line.isHead && keepers.MissesEarlier(ctx, db, s, d.r.sub.Name, &d.event, d.meta.Sequence.Stream)
+	return d.line.isHead && keepers.MissesEarlier(ctx, db, s, d.sub.Name, &d.event, d.meta.Sequence.Stream)
 }
 
 // NoteEffect implements [sibling.Recall].
 func (w *connectionWait) NoteEffect(key string, found bool) {
 	d := w.d
-	d.r.pool.keepers.NoteEffect(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, key, found, time.Since(w.ended))
+	d.r.pool.keepers.NoteEffect(d.sub.database(&d.event), d.sub.Name, &d.event, key, found, time.Since(w.ended))
 }

@@ -1,15 +1,15 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
-	"github.com/rs/zerolog"
-	"go.opentelemetry.io/otel/trace"
-
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
@@ -18,11 +18,11 @@ import (
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )
 
-// This file has the last phase of a delivery: the handler's result becomes a record, an outcome and an answer.
+// This file has the last phase of a delivery. [facts.decide] turns the record and the handler's result into a plan, and
+// [delivery.perform] carries it out: record, dead letter, outcome, answer.
 
 // end settles the handler's result and frees the delivery's slot. If the handler was abandoned, the delivery is already
 // settled. end returns the next task for freeWorker, which is nil if the handler called runtime.Goexit.
@@ -42,7 +42,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 	case called:
 		reachFaultPoint("handled")
 		if d.failure == nil {
-			d.r.pool.keepers.NoteSuccess(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, d.meta.Sequence.Stream)
+			d.r.pool.keepers.NoteSuccess(d.sub.database(&d.event), d.sub.Name, &d.event, d.meta.Sequence.Stream)
 		}
 		if d.deadline.Load() != 0 && handlers.Err() == nil { // the handler has run, and was not cancelled
 			d.r.slots.noteResult(d, d.failure != nil)
@@ -59,101 +59,390 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 	return next
 }
 
-// settle acts on the handler's result: it stores the failure record, dead letter and outcome, and acks or naks the
-// message.
+// A result is the end of a run, and how far its settling has come.
+type result struct {
+	failure     *invoke.Failure // nil for a success
+	took        time.Duration
+	stopped     bool // the handler was cancelled at shutdown
+	interrupted bool // the process may have been cut off, so another one may have had the message
+	ofFunction  bool // the run was of OnExhausted, and counts
+
+	now    time.Time
+	tried  *meshtype.Record // the record of the previous plan
+	stored storeResult      // what became of it
+}
+
+// A plan is what to do about an event. Its zero fields ask for nothing.
+type plan struct {
+	attempt int            // the delivery's new attempt number
+	lost    []wire.Outcome // of earlier attempts, which the delivery log may lack
+	amend   *meshtype.Record
+	// store is written by compare-and-set. Such a plan has no answer, since that depends on the write.
+	store *meshtype.Record
+
+	final     *meshtype.Record // counts as the event's record, although the bucket is too full for it
+	counts    attemptKind
+	overtime  int              // for the counter of retries after the last attempt
+	failed    *meshtype.Record // a failure to log
+	postponed string           // the reason of a wait, to log
+	outage    error            // of the handler's database
+
+	outcome wire.Outcome // stored before the answer, unless it has no EventID
+	isPlain bool         // a success that has left no record
+	answer  answer
+	delay   time.Duration // of nak and nakParked
+	due     time.Time     // of nakUntilDue
+}
+
+// An answer is what NATS hears about a message.
+type answer int
+
+const (
+	noAnswer answer = iota
+	ack
+	nak
+	nakParked   // an operator's decision ends the delay
+	nakUntilDue // likewise
+	terminate   // after the dead letter is stored
+)
+
+// settle acts on the handler's result.
 func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
-	took := time.Since(d.startedAt)
-	uninterrupted := d.interruptions == d.r.interruptions()
+	res := result{failure: f, took: time.Since(d.startedAt), stopped: handlers.Err() != nil, interrupted: d.interruptions != d.r.interruptions()}
 	d.failIfBlockedByHungHandler(f)
-	switch {
-	case f == nil && d.record == nil && (uninterrupted || d.isRefill()): // a record would also answer for a later refill
-		o := d.outcome()
-		o.Duration = took
-		o.Message = bounds.Clip(d.note, bounds.MaxErrorText)
-		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.event.Source, outcome: o, answer: (*message).Ack, patience: d.patience()})
-		return
-	case handlers.Err() != nil:
-		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.
-		d.undoStart(handlers)
-		d.count(attemptUncounted)
-		d.finish(handlers, settlement{answer: (*message).Nak})
-		return
-	case d.functionIsDue() && d.countsAsRun(f, took):
-		d.settleFunction(handlers, f, took)
-		return
-	case f != nil && f.Postponed:
-		d.recordWait(handlers, f)
-		d.count(attemptUncounted)
-		d.postpone(handlers, f, took)
-		return
-	case f != nil && d.record == nil && !uninterrupted:
-		// Another process may have handled the event meanwhile, and a success leaves no record. Count no attempt.
-		delay := d.r.sub.Backoff.Delay(1)
-		d.count(attemptUncounted)
-		d.finish(handlers, settlement{answer: nakAfter(delay)})
-		return
-	}
+	res.ofFunction = d.functionIsDue() && d.countsAsRun(f, res.took)
 	for {
-		tried := d.recordAfter(f, took)
-		result := d.storeRecord(handlers, tried)
-		if result == storeCancelled {
-			d.r.slots.forget(d)
-			return
-		}
-		if result == storeFull {
-			if f != nil && !tried.Exhausted {
-				d.count(attemptFailed)
-				d.awaitRoom(tried)
-				d.countOvertime(tried)
-				d.logFailure(handlers, tried)
-				d.retryFromRow(handlers, tried)
-				return
-			}
-			// The row and the dead letter keep the final result.
-			d.record = tried
-			result = storeDone
-		}
-		if result == storeDone {
-			break
-		}
-		// Another delivery of the event changed the record first. Read the record again, so that an attempt that is
-		// already recorded is not counted twice.
-		mine := d.attempt
-		if !d.loadRecord(handlers) {
-			return
-		}
-		if f != nil && ledger.Superseded(d.record, mine, d.r.bus.Instance) {
-			// This process's write did succeed, but the reply arrived after a later attempt had ended. Store the
-			// outcome anyway, or the delivery log would lack this attempt.
-			d.r.pool.outcomes.add(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(tried)})
-		}
-		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
-			// A concurrent delivery of the event failed, but this delivery succeeded.
-			d.attempt = ledger.LastAttempt(d.record) + 1
-			continue
-		}
-		if d.applyRecord(handlers) {
-			d.count(attemptUncounted)
-			return
-		}
-		if d.record != nil && ledger.LastAttempt(d.record) >= mine && f != nil {
-			d.count(attemptUncounted)
-			d.retry(handlers)
+		res.now = d.r.bus.Now()
+		p := d.decide(res)
+		res.tried = p.store
+		if res.stored = d.perform(handlers, &p); res.stored == notStored {
 			return
 		}
 	}
-	reachFaultPoint("recorded")
-	d.count(attemptOutcome(f, d.record))
+}
+
+// decide returns the plan for a result. It changes nothing.
+func (a *facts) decide(res result) plan {
+	switch f := res.failure; {
+	case res.stored == storeDone:
+		return a.conclude(a.record, res.now)
+	case res.stored == storeFull:
+		return a.withoutRoom(res)
+	case res.stored == storeConflict && res.ofFunction:
+		return a.afterFunctionConflict(res)
+	case res.stored == storeConflict:
+		return a.afterConflict(res)
+	case f == nil && a.record == nil && (!res.interrupted || a.isRefill()): // a record would also answer for a later refill
+		o := a.outcome()
+		o.Duration = res.took
+		o.Message = bounds.Clip(a.note, bounds.MaxErrorText)
+		return plan{counts: attemptSucceeded, outcome: o, isPlain: true, answer: ack}
+	case res.stopped: // count no attempt and no start, and allow an immediate redelivery
+		return plan{amend: a.recordWithoutStart(res.now), counts: attemptUncounted, answer: nak}
+	case res.ofFunction:
+		return plan{store: a.recordAfterFunction(res, a.attempt)}
+	case f != nil && f.Postponed:
+		p := a.postpone(res)
+		p.amend = a.recordAfterWait(f, res.now)
+		p.counts = attemptUncounted
+		return p
+	case f != nil && a.record == nil && res.interrupted:
+		// Another process may have handled the event meanwhile, and a success leaves no record.
+		return plan{counts: attemptUncounted, answer: nak, delay: a.sub.Backoff.Delay(1)}
+	}
+	return plan{store: a.recordAfter(res, a.attempt)}
+}
+
+// conclude is the plan once rec has the run's result.
+func (a *facts) conclude(rec *meshtype.Record, now time.Time) plan {
 	switch {
-	case f == nil:
-		d.finish(handlers, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: (*message).Ack})
-	case d.record.Exhausted:
-		d.deadLetter(handlers)
-	default:
-		d.countOvertime(d.record)
-		d.logFailure(handlers, d.record)
-		d.retry(handlers)
+	case rec.Status == meshtype.RecordDispatched:
+		return plan{counts: attemptSucceeded, outcome: a.outcomeOf(rec, now), answer: ack}
+	case rec.Exhausted:
+		return plan{counts: attemptDead, outcome: a.outcomeOf(rec, now), answer: terminate}
+	}
+	return a.countFailure(a.retry(rec, now), rec)
+}
+
+func (a *facts) countFailure(p plan, rec *meshtype.Record) plan {
+	p.counts = attemptFailed
+	p.failed = rec
+	if a.spared && ledger.InOvertime(rec) || ledger.FunctionFails(rec) {
+		p.overtime++
+	}
+	return p
+}
+
+// withoutRoom is the plan for a record that the bucket cannot take. The row and the dead letter keep the result.
+func (a *facts) withoutRoom(res result) plan {
+	rec := *res.tried
+	if res.ofFunction || res.failure == nil || rec.Exhausted {
+		p := a.conclude(&rec, res.now)
+		p.final = &rec
+		return p
+	}
+	overtime := 0
+	if ledger.FunctionIsDue(&rec) { // without the record, the event's next run is the handler's
+		rec.NextRetryAt = rec.UpdatedAt.Add(a.sub.Backoff.Cap)
+		overtime = 1
+	}
+	p := a.retryFromRow(&rec, res.now)
+	p.overtime = overtime
+	return a.countFailure(p, &rec)
+}
+
+// afterConflict is the plan once another delivery of the event has changed the record first, and that was read again. An
+// attempt that is already recorded must not count twice.
+func (a *facts) afterConflict(res result) (p plan) {
+	rec, failed := a.record, res.failure != nil
+	if !failed && rec != nil && rec.Generation == a.event.Generation && rec.Status == meshtype.RecordFailed {
+		p.attempt = ledger.LastAttempt(rec) + 1 // the other delivery has failed, but this one has succeeded
+	} else {
+		p = a.byRecord(res.now)
+	}
+	if p.answer == noAnswer && failed && rec != nil && ledger.LastAttempt(rec) >= a.attempt {
+		lost := p.lost
+		p = a.retry(rec, res.now)
+		p.lost = lost
+	}
+	if failed && ledger.Superseded(rec, a.attempt, a.instance) {
+		// This process's write did succeed, but the reply arrived after a later attempt had ended.
+		p.lost = slices.Insert(p.lost, 0, a.outcomeOf(res.tried, res.now))
+	}
+	if p.answer == noAnswer {
+		p.store = a.recordAfter(res, cmp.Or(p.attempt, a.attempt))
+	} else {
+		p.counts = attemptUncounted
+	}
+	return p
+}
+
+// byRecord is the plan that the failure record gives before a run. It has no answer if the next attempt is due.
+func (a *facts) byRecord(now time.Time) plan {
+	rec := a.record
+	if rec == nil {
+		return plan{}
+	}
+	next := max(ledger.LastAttempt(rec), a.event.LastAttempt) + 1
+	switch {
+	case rec.Generation > a.event.Generation && a.line.isHead: // a line waits for an outcome even of an obsolete message
+		return a.returnToRow(0)
+	case rec.Generation > a.event.Generation: // an operator has since replayed, skipped or marked the event
+		return plan{answer: ack}
+	case rec.Generation < a.event.Generation:
+		// If the relay handed the event over to a new owner before it had applied the last outcome, that failure still
+		// counts. After a replay, the attempts begin at 1.
+		if rec.Status == meshtype.RecordFailed && !rec.Exhausted && rec.RetryCount > a.event.Failures {
+			return plan{attempt: next}
+		}
+		return plan{}
+	case rec.Status == meshtype.RecordDispatched && a.event.Consumer == action.CommandsConsumer:
+		// The bridge's effect is in NATS, which may have lost it and kept the record. A second run does no harm.
+		return plan{attempt: next}
+	case rec.Status == meshtype.RecordDispatched:
+		return plan{outcome: a.outcomeOf(rec, now), answer: ack}
+	case rec.Exhausted:
+		return plan{outcome: a.outcomeOf(rec, now), answer: terminate}
+	case rec.NextRetryAt.Sub(now) > clockskew.Retry:
+		return a.retry(rec, now)
+	case a.mayLackOutcome(rec):
+		return plan{attempt: next, lost: []wire.Outcome{a.outcomeOf(rec, now)}}
+	}
+	return plan{attempt: next}
+}
+
+// mayLackOutcome reports whether another process has made the record's last attempt. That process may have been killed
+// before it stored the outcome, which would leave a gap in the delivery log.
+func (a *facts) mayLackOutcome(rec *meshtype.Record) bool {
+	if rec.Status != meshtype.RecordFailed || len(rec.Attempts) == 0 {
+		return false
+	}
+	last := rec.Attempts[len(rec.Attempts)-1]
+	isLatestFailure := last.ErrorCode == rec.ErrorCode && last.ErrorMessage == rec.ErrorMessage
+	hasReachedRow := rec.WaitsInOutbox && last.Number <= a.event.LastAttempt // which has sent this message because of it
+	return last.Instance != a.instance && isLatestFailure && !hasReachedRow
+}
+
+// retry reports the failure, and has the event delivered again at the record's next retry time.
+func (a *facts) retry(rec *meshtype.Record, now time.Time) plan {
+	// If the row has sent this message after the failure, it would ignore that outcome now.
+	if a.isCarried || rec.WaitsInOutbox && a.hasRow() && ledger.LastAttempt(rec) > a.event.LastAttempt {
+		return a.retryFromRow(rec, now)
+	}
+	return plan{outcome: a.outcomeOf(rec, now), answer: nakUntilDue, due: rec.NextRetryAt}
+}
+
+// retryFromRow lets the row schedule the retry of a counted failure. The relay logs only the Earlier attempts of such
+// an outcome. The surplus failures of a long outage are left out, since there would be hundreds for each event.
+func (a *facts) retryFromRow(rec *meshtype.Record, now time.Time) plan {
+	o := a.outcomeOf(rec, now)
+	o.Counted = true
+	o.Earlier = nil
+	if ledger.SurplusFailures(rec) <= 0 {
+		o.Earlier = wire.EarlierFailures(rec.Attempts)
+	}
+	describeFunctionRun(&o, rec)
+	return a.waitInRow(o)
+}
+
+// postpone delays the event without counting an attempt.
+func (a *facts) postpone(res result) plan {
+	f := res.failure
+	if f.Outage {
+		p := plan{answer: nak, delay: f.Delay}
+		if cause := invoke.Cause(f); !errors.Is(cause, invoke.ErrAwaitsRepair) {
+			p.outage = cause
+		}
+		return p
+	}
+	o := a.outcome()
+	o.Code = f.Code
+	o.Message = bounds.Clip(f.Text, bounds.MaxErrorText)
+	o.Duration = res.took
+	o.RetryCount = a.currentRecord(res.now).RetryCount
+	o.RetryIn = f.Delay
+	o.Wait = f.Wait()
+	p := a.waitInRow(o)
+	if p.answer == nakParked && a.sub.Budget == nil { // webhook endpoints report their own states
+		p.postponed = o.Message
+	}
+	return p
+}
+
+// waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming. If
+// the event has no row, the message stays unacked instead.
+func (a *facts) waitInRow(o wire.Outcome) plan {
+	if !a.hasRow() {
+		return plan{answer: nakParked, delay: o.RetryIn}
+	}
+	o.Postponed = true
+	return plan{outcome: o, answer: ack}
+}
+
+// returnToRow acks the message without a run. Unless attempt is 0, the relay sends the event again in its turn.
+func (a *facts) returnToRow(attempt int) plan {
+	o := a.outcome()
+	o.Attempt = attempt
+	o.Code = wire.CodeReturned
+	o.Postponed = true
+	return plan{outcome: o, answer: ack}
+}
+
+func (a *facts) outcome() wire.Outcome {
+	return wire.Outcome{
+		EventID: a.event.ID, Generation: a.event.Generation, Attempt: a.attempt,
+		StartedAt: a.startedAt, StreamSeq: a.meta.Sequence.Stream, PublishedAt: a.meta.Timestamp,
+	}
+}
+
+// outcomeOf returns the outcome of the record's last attempt.
+func (a *facts) outcomeOf(rec *meshtype.Record, now time.Time) wire.Outcome {
+	o := a.outcome()
+	o.RetryCount = rec.RetryCount
+	o.Code = rec.ErrorCode
+	o.Message = rec.ErrorMessage
+	o.Exhausted = rec.Exhausted
+	if !o.Succeeded() && !o.Exhausted {
+		o.Wait = eventstate.WaitRetry
+	}
+	if n := len(rec.Attempts); n > 0 {
+		last := rec.Attempts[n-1]
+		o.Attempt = last.Number
+		o.StartedAt = last.StartedAt
+		o.Duration = last.Duration
+		if o.Succeeded() {
+			o.Message = last.ErrorMessage
+		}
+		o.Earlier = wire.EarlierFailures(rec.Attempts[:n-1])
+	}
+	if !rec.NextRetryAt.IsZero() {
+		o.RetryIn = max(rec.NextRetryAt.Sub(now), 0)
+	}
+	describeFunctionRun(&o, rec)
+	return o
+}
+
+// perform carries out a plan. If that stores a record, perform returns the result, and the event needs another plan.
+// After a conflict it has read the record again.
+func (d *delivery) perform(ctx context.Context, p *plan) storeResult {
+	if p.attempt != 0 {
+		d.attempt = p.attempt
+	}
+	for _, o := range p.lost {
+		d.r.pool.outcomes.add(ctx, settlement{source: d.event.Source, outcome: o})
+	}
+	if p.store != nil {
+		stored := d.storeRecord(ctx, p.store)
+		switch {
+		case stored == notStored:
+			d.r.slots.forget(d)
+		case stored == storeDone:
+			reachFaultPoint("recorded")
+		case stored == storeConflict && !d.loadRecord(ctx):
+			return notStored
+		}
+		return stored
+	}
+	d.amendRecord(ctx, p.amend)
+	if p.final != nil {
+		d.record = p.final
+	}
+	d.report(ctx, p)
+	var s settlement
+	if p.outcome.EventID != "" {
+		s = settlement{source: d.event.Source, outcome: p.outcome}
+	}
+	if p.isPlain {
+		s.patience = d.patience()
+	}
+	switch due := p.due; p.answer {
+	case noAnswer:
+		return notStored
+	case terminate:
+		d.bury(ctx, &d.event, d.record, s)
+		return notStored
+	case ack:
+		s.answer = (*message).Ack
+	case nak:
+		s.answer = nakAfter(p.delay)
+	case nakParked:
+		s.answer = d.nakAfter(p.delay)
+	case nakUntilDue:
+		s.answer = func(msg *message) error { return d.nakAfter(max(due.Sub(d.r.bus.Now()), 0))(msg) }
+	}
+	d.finish(ctx, s)
+	return notStored
+}
+
+// report counts and logs what a plan says.
+func (d *delivery) report(ctx context.Context, p *plan) {
+	if p.counts != noAttempt {
+		d.r.meters.route(&d.event).outcomes[p.counts-attemptSucceeded].Inc()
+	}
+	if p.overtime > 0 && d.r.meters.overtime != nil {
+		d.r.meters.overtime.Add(float64(p.overtime))
+	}
+	if p.failed != nil {
+		d.logFailure(ctx, p.failed)
+	}
+	if p.postponed != "" {
+		d.logPostponement(p.postponed)
+	}
+	if p.outage != nil {
+		d.r.pool.keepers.ForgetSessions(d.sub.database(&d.event))
+		d.r.pool.failures.Note(p.outage, d.sub.Name)
+	}
+}
+
+// amendRecord stores a change that no decision depends on, so it tries only once. rec may be nil.
+func (d *delivery) amendRecord(handlers context.Context, rec *meshtype.Record) {
+	if rec == nil || d.record == nil && !d.r.ledger.HasRoom(handlers, d.r.bus.Log) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
+	defer cancel()
+	if _, err := d.r.ledger.Store(ctx, rec, d.revision); err != nil {
+		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot note in the failure record that a run was no attempt")
 	}
 }
 
@@ -172,64 +461,14 @@ func (d *delivery) failIfBlockedByHungHandler(f *invoke.Failure) {
 	}
 }
 
-// currentRecord returns a copy of the failure record, or a new record.
-func (d *delivery) currentRecord() *meshtype.Record {
-	now := d.r.bus.Now()
-	rec := ledger.NewRecord(&d.event, d.r.sub.Name, now)
-	rec.RetryCount = d.event.Failures
-	rec.MaxRetries = d.r.sub.retries(&d.event)
-	if d.record != nil {
-		*rec = *d.record
-		d.rememberReplay(rec)
-		rec.MaxRetries = d.r.sub.retries(&d.event) // a failure record written by an operator may lack MaxRetries
-		rec.Attempts = append([]mesh.Attempt(nil), d.record.Attempts...)
-		if rec.Generation == d.event.Generation {
-			// A record that was lost and recreated lacks the earlier failures.
-			rec.RetryCount = max(rec.RetryCount, d.event.Failures)
-		}
-		if rec.Generation < d.event.Generation && rec.Status == meshtype.RecordDispatched {
-			rec.RetriesBefore = rec.RetryCount // a handled event that is sent again gets its attempts anew
-		}
-		if rec.Generation < d.event.Generation && rec.Closed() {
-			rec.Status = meshtype.RecordStarted // a result from before the latest replay must not apply to this run
-		}
-	}
-	rec.Generation = d.event.Generation
-	rec.UpdatedAt = now
-	return rec
-}
-
-// recordAfter returns the failure record as it is after this attempt.
-func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.Record {
-	rec := d.currentRecord()
-	attempt := mesh.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
-	rec.Inbox = ""
-	if f == nil {
-		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
-	}
-	if f != nil {
-		rec.FailingSince = d.failingSince(rec)
-		if clash := d.clash.Load(); clash != nil {
-			rec.ClashesWith = clash.earlier
-		}
-	}
-	ledger.Conclude(rec, attempt, f, d.r.sub.Backoff)
-	if f != nil && !f.Permanent && d.spared {
-		d.keepRetrying(rec, f)
-	}
-	rec.WaitsInOutbox = d.shouldWaitInRow(rec)
-	d.makeFunctionDue(rec, f)
-	return rec
-}
-
 // A storeResult is the result of [delivery.storeRecord].
 type storeResult int
 
 const (
-	storeCancelled storeResult = iota // ctx ended
-	storeDone                         // the record was stored, and d.record is updated
-	storeConflict                     // another writer changed the record first
-	storeFull                         // the bucket is too full
+	notStored     storeResult = iota // there was no record to store, or ctx has ended
+	storeDone                        // the record was stored, and d.record is updated
+	storeConflict                    // another writer changed the record first
+	storeFull                        // the bucket is too full
 )
 
 // storeRecord stores the failure record, and retries after temporary errors.
@@ -261,117 +500,6 @@ func (d *delivery) storeRecord(ctx context.Context, rec *meshtype.Record) (resul
 	return result
 }
 
-func (d *delivery) outcome() wire.Outcome {
-	return wire.Outcome{
-		EventID: d.event.ID, Generation: d.event.Generation, Attempt: d.attempt,
-		StartedAt: d.startedAt, StreamSeq: d.meta.Sequence.Stream, PublishedAt: d.meta.Timestamp,
-	}
-}
-
-// outcomeOf returns the outcome of the record's last attempt.
-func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
-	o := d.outcome()
-	o.RetryCount = rec.RetryCount
-	o.Code = rec.ErrorCode
-	o.Message = rec.ErrorMessage
-	o.Exhausted = rec.Exhausted
-	if !o.Succeeded() && !o.Exhausted {
-		o.Wait = eventstate.WaitRetry
-	}
-	if n := len(rec.Attempts); n > 0 {
-		last := rec.Attempts[n-1]
-		o.Attempt = last.Number
-		o.StartedAt = last.StartedAt
-		o.Duration = last.Duration
-		if o.Succeeded() {
-			o.Message = last.ErrorMessage
-		}
-		o.Earlier = wire.EarlierFailures(rec.Attempts[:n-1])
-	}
-	if !rec.NextRetryAt.IsZero() {
-		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.bus.Now()), 0)
-	}
-	describeFunctionRun(&o, rec)
-	return o
-}
-
-// hasRow reports whether the event can wait in its outbox row. The row is presumed to exist until the relay sends the
-// message back with [sibling.HeaderNoRow].
-func (d *delivery) hasRow() bool {
-	return d.event.Source != "" && d.msg.Headers().Get(wire.HeaderNoRow) == ""
-}
-
-// shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours, and
-// only the relay can give tenants their turns. A carried event has no message of its own.
-func (d *delivery) shouldWaitInRow(rec *meshtype.Record) bool {
-	needsRelay := (d.r.sub.FairBy != "" || d.isCarried) && !rec.NextRetryAt.IsZero()
-	isLong := rec.NextRetryAt.Sub(rec.UpdatedAt) > bounds.DefaultBackoffCap && !d.abandoned.Load() // a hanging handler keeps its message
-	return d.hasRow() && (needsRelay || isLong || ledger.InOvertime(rec))
-}
-
-// retry stores the failed outcome, and has the event delivered again at the record's next retry time.
-func (d *delivery) retry(ctx context.Context) {
-	// If the row has sent this message after the failure, it would ignore that outcome now.
-	if d.isCarried || d.record.WaitsInOutbox && d.hasRow() && ledger.LastAttempt(d.record) > d.event.LastAttempt {
-		d.retryFromRow(ctx, d.record)
-		return
-	}
-	at := d.record.NextRetryAt
-	d.finish(ctx, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record), answer: func(msg *message) error {
-		return d.nakAfter(max(at.Sub(d.r.bus.Now()), 0))(msg)
-	}})
-}
-
-// retryFromRow lets the row schedule the retry of a counted failure. The relay logs only the Earlier attempts of such
-// an outcome. The surplus failures of a long outage are left out, since there would be hundreds for each event.
-func (d *delivery) retryFromRow(ctx context.Context, rec *meshtype.Record) {
-	o := d.outcomeOf(rec)
-	o.Counted = true
-	o.Earlier = nil
-	if ledger.SurplusFailures(rec) <= 0 {
-		o.Earlier = wire.EarlierFailures(rec.Attempts)
-	}
-	describeFunctionRun(&o, rec)
-	d.waitInRow(ctx, o)
-}
-
-// postpone delays the event without counting an attempt.
-func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
-	if f.Outage {
-		if cause := invoke.Cause(f); !errors.Is(cause, invoke.ErrAwaitsRepair) {
-			d.r.pool.keepers.ForgetSessions(d.r.sub.database(&d.event))
-			d.r.pool.failures.Note(cause, d.r.sub.Name)
-		}
-		d.finish(ctx, settlement{answer: nakAfter(f.Delay)})
-		return
-	}
-	o := d.outcome()
-	o.Code = f.Code
-	o.Message = bounds.Clip(f.Text, bounds.MaxErrorText)
-	o.Duration = took
-	o.RetryCount = d.currentRecord().RetryCount
-	o.RetryIn = f.Delay
-	o.Wait = f.Wait()
-	d.waitInRow(ctx, o)
-}
-
-// waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming. If
-// the event has no row, the message stays unacked instead.
-func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
-	if !d.hasRow() {
-		d.logPostponement(o)
-		d.finish(ctx, settlement{answer: d.nakAfter(o.RetryIn)})
-		return
-	}
-	o.Postponed = true
-	d.finish(ctx, settlement{source: d.event.Source, outcome: o, answer: (*message).Ack})
-}
-
-// deadLetter stores the exhausted event's dead letter and outcome, and terminates the message.
-func (d *delivery) deadLetter(ctx context.Context) {
-	d.bury(ctx, &d.event, d.record, settlement{source: d.event.Source, outcome: d.outcomeOf(d.record)})
-}
-
 // reject dead-letters a message that is not a jetmesh event. There is no row to settle.
 func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
@@ -380,7 +508,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	payload := d.msg.Data()[:min(len(d.msg.Data()), d.r.bus.JS.MaxPayload(ctx)-bounds.WireReserve)]
 	e := mesh.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
-	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: mesh.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
+	rec := &meshtype.Record{Subscription: d.sub.Name, ErrorCode: mesh.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
 	d.bury(ctx, &e, rec, settlement{})
 }
 
@@ -389,7 +517,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 func (d *delivery) bury(ctx context.Context, e *mesh.Event, rec *meshtype.Record, s settlement) {
 	if err := d.r.dead.Bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		d.r.logFault(err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
-		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
+		delay := d.sub.Backoff.Delay(int(d.meta.NumDelivered))
 		d.finish(ctx, settlement{answer: nakAfter(delay)})
 		return
 	}
@@ -422,25 +550,13 @@ func (d *delivery) finish(ctx context.Context, s settlement) {
 // patience returns the patience of a plain success.
 func (d *delivery) patience() patience {
 	switch {
-	case len(d.event.Payload) > maxWaitingPayload || d.r.fewAcksPending.Load() || d.r.sub.Budget != nil:
+	case len(d.event.Payload) > maxWaitingPayload || d.r.fewAcksPending.Load() || d.sub.Budget != nil:
 		return waitsBriefly
-	case d.event.Headers[wire.FlowKeyHeader] != "" && d.r.sub.database(&d.event) != nil:
+	case d.event.Headers[wire.FlowKeyHeader] != "" && d.sub.database(&d.event) != nil:
 		// A flow goes on when the handler commits, and the inbox stops a repeat.
 		return alwaysWaits
 	}
 	return waitsUnderLoad
-}
-
-// onceInboxName returns the name of the inbox in which the relay can verify the delivery's success, or "" if there is
-// none.
-func (d *delivery) onceInboxName() string {
-	if db := d.r.sub.database(&d.event); db != nil {
-		return db.Inbox()
-	}
-	if d.record != nil { // a redelivery may report the recorded success without running the handler
-		return d.record.Inbox
-	}
-	return ""
 }
 
 func nakAfter(delay time.Duration) func(*message) error {
@@ -470,54 +586,4 @@ func (d *delivery) noteAck() {
 	if d.msg.acked {
 		d.r.recall.Acked(d.incarnation, d.meta.Sequence.Stream)
 	}
-}
-
-// count records an attempt's outcome.
-func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outcome].Inc() }
-
-// logFailure logs a failed attempt that will be retried. Repeats of the same failure are logged at debug level, and
-// summarised later.
-func (d *delivery) logFailure(ctx context.Context, rec *meshtype.Record) {
-	if ledger.FunctionIsDue(rec) && rec.OnExhausted.Failures == 0 {
-		return // the function's result tells what becomes of the event
-	}
-	level := zerolog.DebugLevel
-	if d.r.pool.flood.First(logging.Failure{
-		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID,
-		Attempt: ledger.LastAttempt(rec), Code: rec.ErrorCode, Text: rec.ErrorMessage,
-	}) {
-		level = zerolog.WarnLevel
-	}
-	d.withFailure(ctx, d.r.log.WithLevel(level), rec).Time("next_try", rec.NextRetryAt).Msg("handler failed, the event will be retried")
-}
-
-// logPostponement logs the reason of an event that waits in the stream, since no row shows it.
-func (d *delivery) logPostponement(o wire.Outcome) {
-	if d.failure == nil || !d.failure.Postponed || d.r.sub.Budget != nil { // webhook endpoints report their own states
-		return
-	}
-	d.r.postponements.Do(func() {
-		d.r.log.Info().Str("event_id", d.event.ID).Str("type", d.event.Type).Str(zerolog.ErrorFieldName, o.Message).Msg("handler has postponed an event")
-	})
-}
-
-// logDeadLetter logs every dead letter, even in a flood: each one needs an operator.
-func (d *delivery) logDeadLetter(ctx context.Context, rec *meshtype.Record) {
-	if rec.EventID != "" { // reject has already logged a message that is not an event
-		d.withFailure(ctx, d.r.log.Error(), rec).Msg("handler failed, the event is exhausted")
-	}
-}
-
-// withFailure adds the failure's fields to a log entry. It also attaches the handler's trace context, so that a slog
-// handler can read further fields from it.
-func (d *delivery) withFailure(ctx context.Context, entry *zerolog.Event, rec *meshtype.Record) *zerolog.Event {
-	if !entry.Enabled() {
-		return entry
-	}
-	ctx = d.event.TraceContext(ctx)
-	if d.span != nil {
-		ctx = trace.ContextWithSpan(ctx, d.span)
-	}
-	return entry.Ctx(ctx).Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).
-		Int("attempt", ledger.LastAttempt(rec)).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
 }

@@ -49,7 +49,11 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 		s.r.log.Error().Err(err).Msg("message without JetStream metadata")
 		return
 	}
-	d := &delivery{r: s.r, msg: message{nc: s.r.bus.Conn, raw: msg}, meta: meta, memory: messageMemory(msg), startedAt: time.Now(), interruptions: s.r.interruptions()}
+	d := s.r.newDelivery()
+	d.msg = message{nc: s.r.bus.Conn, raw: msg}
+	d.meta = meta
+	d.memory = messageMemory(msg)
+	d.interruptions = s.r.interruptions()
 	d.line = lineMarksOf(msg.Header)
 	if d.line.isHead {
 		d.noteRepeat()

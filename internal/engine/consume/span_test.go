@@ -16,8 +16,11 @@ func idleDelivery() *delivery {
 	sub := Subscription{Name: "orders", Routes: map[Route]Handler{{"orders", mesh.AnyType}: nil}}
 	pool := &Pool{bus: new(bus.Bus), meters: newMeters()}
 	return &delivery{
-		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.forSubscription(&sub)}, meta: metadata{NumDelivered: 1},
-		event: mesh.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
+		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.forSubscription(&sub)},
+		facts: facts{
+			sub: &sub, meta: metadata{NumDelivered: 1},
+			event: mesh.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
+		},
 	}
 }
 
@@ -25,7 +28,7 @@ func measureSpans(ctx context.Context, d *delivery) {
 	d.r.meters.delivery(1)
 	d.startSpan(ctx)
 	d.finishRun()
-	d.count(attemptSucceeded)
+	d.report(context.Background(), &plan{counts: attemptSucceeded})
 }
 
 // What counts and would trace takes no memory of its own.

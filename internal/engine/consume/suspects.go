@@ -36,7 +36,7 @@ func (c *crashSuspects) awaitTurn(handlers context.Context, d *delivery) bool {
 		return true
 	case len(c.waiting) >= maxCrashSuspects:
 		s.mu.Unlock()
-		d.finish(handlers, settlement{answer: nakAfter(d.r.sub.AckWait)})
+		d.finish(handlers, settlement{answer: nakAfter(d.sub.AckWait)})
 		return false
 	}
 	w := waitingCrashSuspect{d, make(chan struct{})}

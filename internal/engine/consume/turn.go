@@ -12,7 +12,7 @@ type turn struct {
 	cameAt  time.Time
 }
 
-// SetWaiting implements [sibling.HeldEvent].
+// SetWaiting implements [HeldEvent].
 func (d *delivery) SetWaiting(waiting bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

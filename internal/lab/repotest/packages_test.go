@@ -140,7 +140,7 @@ var packages = []string{
 	"admin/internal/rawjson",
 	"admin/client",
 	"internal/diagnose/subview",
-	"admin/internal/console",
+	"internal/console",
 	"admin/internal/problem",
 	"admin/internal/render",
 	"admin/internal/redact",

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
-	"jetmesh/admin/internal/console"
+	"jetmesh/internal/console"
 )
 
 func TestConsoleServesEveryPage(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
+	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/webhooks/endpoints"
@@ -40,7 +41,7 @@ type Deps struct {
 	Schema         outbox.Schema
 	Mesh           *mesh.Mesh
 	Operator       outbox.Operator
-	Failures       *view.View
+	Failures       *failureview.View
 	Backup         *backup.Backup // may be nil
 	Endpoints      endpoints.Registry
 	EndpointStates webhook.States

@@ -12,7 +12,7 @@ import (
 )
 
 // consoleDir holds the console's source and its npm packages.
-const consoleDir = "../../../admin/internal/console"
+const consoleDir = "../../../internal/console"
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()

@@ -18,8 +18,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/gofiber/fiber/v2"
 
-	"jetmesh/admin/internal/console"
 	"jetmesh/docs"
+	"jetmesh/internal/console"
 	"jetmesh/internal/lab/testkit/meshtest"
 )
 

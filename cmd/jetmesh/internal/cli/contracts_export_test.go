@@ -62,7 +62,7 @@ func describedMesh(t *testing.T) *operatedMesh {
 //test:slow
 func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 	t.Parallel()
-	const packages = "../../../../admin/internal/console/node_modules"
+	const packages = "../../../../internal/console/node_modules"
 	tooltest.Install(t, "console.sh", "-packages")
 	tooltest.Need(t, "Node", "node", "--version")
 	if _, err := os.Stat(packages + "/@asyncapi/parser"); err != nil {
