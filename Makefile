@@ -66,8 +66,11 @@ TESTED := -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}'
 # The packages among $(1) that have tests. Those need folder names that differ, since -o names each binary after its folder.
 tested = $(or $(shell $(WORKSPACE) go list -e -tags full $(TESTED) $(1)),$(error no tests in $(1)))
 
-# The packages of `make test`. The laboratory is no part of the product, so its tests are left to `make lab`.
-QUICK := go list -e $(TESTED) ./... | grep -Fv "$$(go list -m)/internal/lab/"
+# The simulator, the drill, the models and the benchmarks. They are no part of the product, so their tests are left to `make lab`.
+EXPERIMENTS := bench drill flowmodel sagagate sim
+
+# The packages of `make test`.
+QUICK := go list -e $(TESTED) ./... | grep -Fv $(addprefix -e /internal/lab/,$(EXPERIMENTS))
 
 ifeq ($(PKG)$(RUN),)
 test: test-postgres ## run the quick tests; any other with PKG=./outbox/... RUN=Replay
@@ -116,7 +119,7 @@ quick-files:
 full: test-postgres test-report quick-files # the tests that `make test`, `make lab` and `make slow` leave
 	@$(call gotest,rest,test) -tags full,soak -o .cache/tests/ -p 3 $(FLAGS) $(filter-out $(ONLY_QUICK) $(LAB),$(call tested,$(SLOWEST) $(ALL)))
 
-LAB = $(call tested,./internal/lab/...)
+LAB = $(call tested,$(patsubst %,./internal/lab/%/...,$(EXPERIMENTS)))
 
 # The drill and the simulator each fill two cores. Beside other tests they starve, and the drill's processes poll for longer.
 lab: test-postgres test-report quick-files # the laboratory's tests, one package at a time

@@ -25,7 +25,7 @@ type Codec struct {
 //	var OrderPlaced = mesh.Topic[*shopv1.Order]{Type: "order.placed", AggregateType: "order", Codec: Protobuf}
 //
 // Both functions get a non-nil pointer: the topic's T if that is a pointer type, and otherwise *T. The pointer must be
-// assignable to M. Invalid arguments are reported by the write of an event, and by [Mesh.Run] at start.
+// assignable to M. Invalid arguments are reported by the write of an event, and when a service starts.
 //
 // An event with another content type is not decoded, and is exhausted at once. Case and parameters, such as a
 // charset, are ignored in that comparison.

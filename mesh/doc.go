@@ -4,7 +4,7 @@
 // Most services need only these nine names:
 //
 //   - [Topic] declares an event type and its payload.
-//   - [Event] is what you publish. [Topic.New] makes one, and [event.Event] lists its fields.
+//   - [Event] is what you publish. [Topic.New] makes one.
 //   - [Keyf] builds an event's idempotency key, so that a repeated action makes no second event.
 //   - [Handle] declares a handler, usually for the route that [Topic.Subscriber] returns.
 //   - [From] says where a new subscriber starts: [FromOldest], [FromNow] or [FromTime].
@@ -36,27 +36,17 @@
 //   - [HandleBatch] declares a handler that takes many events at once.
 //   - [Tap] makes a subscriber that gets copies of another subscriber's events.
 //   - [RetryAfter] sets the time of the next retry. [OnExhausted] calls a function when an event finally fails.
-//   - Without package service, [Connect], [New], [Mesh.Handle] and [Mesh.Run] run the subscriptions.
+//   - A program that makes its own connection uses [Connect], [New] and [Mesh.Handle], and then
+//     [jetmesh/outbox/service.HandlersOf].
 //
-// # For operators
-//
-// A service needs none of these names. The admin API and the jetmesh command are built on them.
-//
-//   - Subscriptions: [Mesh.Subscriptions], [Mesh.PauseSubscription], [Mesh.SetSubscription], [Mesh.EndSubscription].
-//   - Failures: [Mesh.Record], [Mesh.DeadLetters], [Mesh.Blocked], and a [View] of all records.
-//   - Streams: [Mesh.ApplyTopology], [Mesh.Streams], [Names], [Documents], and the [Permissions] of each [Role].
-//
-// # Aliases
-//
-// Many types on this page are aliases, and so show no fields. Follow the link in an alias's comment to see them.
-// Events are defined in package [jetmesh/mesh/event], and the operators' data in package [jetmesh/mesh/meshtype].
-// A service need not import either.
+// This package only declares. Operators use the jetmesh command, the admin API's [jetmesh/admin/client], or
+// [jetmesh/outbox.Operator].
 //
 // # Failures
 //
 // A message is acked only after the handler's outcome is stored, so a crash repeats a step and loses nothing.
 // After an error, a panic or a timeout the event is retried with [Backoff]. When its attempts and its RetryFor are used
-// up, or the error is [Permanent], the event is exhausted, and NATS keeps a copy as a [DeadLetter]. The event's [Record]
+// up, or the error is [Permanent], the event is exhausted, and NATS keeps a copy as a dead letter. The event's failure record
 // has the failure count, the errors and the time of the next retry. An event whose handler keeps killing its process is
 // exhausted with the code crash_loop.
 //
@@ -67,7 +57,7 @@
 // there is none between two outboxes. [Subscription.Unordered] opts out.
 //
 //   - A retrying, postponed or exhausted event holds the later events of its aggregate in the outbox, until it succeeds
-//     or an operator skips it. [Mesh.Blocked] lists the aggregates behind a retrying event.
+//     or an operator skips it.
 //   - A handler that outlives its timeout holds its aggregate until it returns.
 //   - After a crash, the aggregates that the process had wait for AckWait. Their latest events may then run again, in order.
 //   - If a process is frozen for longer than AckWait, its running handler may overlap with a later event's.
@@ -75,31 +65,29 @@
 //
 // # Topics
 //
-// [Mesh.Run] registers the route of [Topic.Subscriber] in NATS, with its start ([From]), before handlers begin. The relay
+// A service registers the route of [Topic.Subscriber] in NATS, with its start ([From]), before handlers begin. The relay
 // of each outbox then gives the consumer a copy of each event, which is handled like a written one. The registration
 // outlives the process; only an operator removes it.
 //
 // # Pauses and limits
 //
 // Before a handler starts, its event waits for the subscription's [Limit], and the process checks that the subscription
-// is not paused ([Mesh.PauseSubscription]). Neither wait is an attempt. A process that has heard nothing from NATS for
+// is not paused. Neither wait is an attempt. A process that has heard nothing from NATS for
 // 1.5 s starts no handler.
 //
 // # Owners and checkpoints
 //
 // A subscription owns its consumers: its handler's result is the event's status. A [Tap] owns the consumers of its copies.
 //
-// Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]). A lost durable
+// Each subscription has a durable consumer on the server, whose position is checkpointed. A lost durable
 // is recreated at its checkpoint, and the events acked since then run again. A consumer has one owner: a second one is
-// refused. Before changing a name or the consumers in the code, change them on the server: outbox's Operator.Move,
-// [Mesh.SetSubscription], [Mesh.RenameSubscription], [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or jetmesh
-// subs.
+// refused. Before changing a name or the consumers in the code, change them on the server, with `jetmesh subs` or
+// outbox's Operator.Move.
 //
 // # Metrics and traces
 //
-// [Mesh.Collector] exports Prometheus metrics of handlers and their backlog; events create no series. Each attempt of a
+// A service exports Prometheus metrics of handlers and their backlog; events create no series. Each attempt of a
 // handler is an OpenTelemetry span, a child of the span that wrote the event, see [Config].TracerProvider.
 //
-// Nothing in this package closes the connection it was given ([KeepConnected] makes its own), and
-// nothing runs in the background except inside [Mesh.Run].
+// Nothing in this package closes the connection it was given, or runs a handler.
 package mesh

@@ -29,7 +29,8 @@ const DefaultContentType = "application/json"
 // ErasedContentType marks an event or a command whose payload and headers were erased. It is not replayed or refilled.
 const ErasedContentType = "application/vnd.jetmesh.erased"
 
-// An Event is a fact that one service tells others. A zero optional field means the documented default.
+// An Event is a fact that one service tells others. [Topic.New] makes one, and sets its type, aggregate and payload. A writer
+// may add an IdempotencyKey, Headers or NotBefore. A zero optional field means the documented default.
 type Event struct {
 	// ID is a UUID in canonical form. If it is empty, a version 7 UUID is generated.
 	ID string

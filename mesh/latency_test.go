@@ -15,7 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/bench/delay"
 	"jetmesh/mesh"
 )
 

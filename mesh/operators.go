@@ -18,7 +18,7 @@ type ChangeError struct{ Reason string }
 
 func (e *ChangeError) Error() string { return "mesh: " + e.Reason }
 
-// Settings are the fields of a mesh.Subscription that are stored in its durable. A zero field leaves the setting
+// Settings are the fields of a [Subscription] that are stored in its durable. A zero field leaves the setting
 // unchanged.
 type Settings struct {
 	AckWait time.Duration
@@ -40,7 +40,7 @@ type Moved struct {
 	Already   bool // an earlier call had completed the move
 }
 
-// An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it.
+// An Attempt is one run of a handler as a failure record, a dead letter and a command keep it.
 type Attempt struct {
 	Number       int           `json:"attempt"` // the attempt's number; a replay does not reset it
 	Generation   int           `json:"generation,omitempty"`
@@ -48,5 +48,5 @@ type Attempt struct {
 	StartedAt    time.Time     `json:"startedAt"`
 	Duration     time.Duration `json:"durationNs"`
 	ErrorCode    string        `json:"errorCode,omitempty"`
-	ErrorMessage string        `json:"errorMessage,omitempty"` // for a success, the text given to mesh.Delivery.Note
+	ErrorMessage string        `json:"errorMessage,omitempty"` // for a success, the text given to [Delivery.Note]
 }

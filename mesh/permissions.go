@@ -54,7 +54,7 @@ func (n Names) User(r Role) string {
 }
 
 // InboxPrefix is where a role's user receives answers. Each role has its own, because a user that may
-// subscribe to _INBOX.> can read all users' replies. mesh.Connect uses it for a user of that name.
+// subscribe to _INBOX.> can read all users' replies. [Connect] uses it for a user of that name.
 func (n Names) InboxPrefix(r Role) string { return natsrights.InboxOf(n.User(r)) }
 
 // Permissions returns the minimal NATS permissions of a role, as listed in nats.conf.

@@ -51,7 +51,7 @@ func (t Topic[T]) New(aggregateID string, data T) Event {
 	return e
 }
 
-// Subscriber returns the route of a consumer that gets the topic's published events. [Mesh.Run] registers it as a
+// Subscriber returns the route of a consumer that gets the topic's published events. The service registers it as a
 // subscriber. From then on every outbox of the mesh delivers the topic's events to it, also those published while no
 // process runs. Only an operator removes a subscriber. Its handler also gets the events of [Topic.For].
 func (t Topic[T]) Subscriber(consumer string, from From) Route[T] {

@@ -20,7 +20,7 @@ import (
 // "baggage" is OpenTelemetry's baggage. If it exceeds 2 KiB, the event is written without it, and a warning is logged.
 //
 // The list has at most 16 names, and none of the mesh, of flows or of webhooks. An invalid list is reported by each use of
-// a transaction, and by [mesh.Mesh.Run] for the client's handlers.
+// a transaction, and at a service's start for the client's handlers.
 func (c Client[Tx]) WithContextHeaders(names ...string) Client[Tx] {
 	added := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(c.headers, name) })
 	c.headers = slices.Concat(c.headers, added)
@@ -44,7 +44,7 @@ func (c Client[Tx]) WithContextHeaders(names ...string) Client[Tx] {
 //	})
 //
 // fn runs for [Handle], for the participants of flows, and before a flow's Done, Undone and Late. It does not run for
-// [Client.InTx] or [OnReset], which have no event. [mesh.Mesh.Run] refuses a [HandleBatch] with such a client, because one
+// [Client.InTx] or [OnReset], which have no event. A service's start refuses a [HandleBatch] with such a client, because one
 // transaction may hold the events of several tenants.
 func (c Client[Tx]) WithBeforeHandler(fn func(ctx context.Context, tx Tx) error) Client[Tx] {
 	if fn != nil {

@@ -35,7 +35,7 @@ const replayInterruptedAfter = time.Minute
 //
 // If the owner is ordered and the event is another outbox's, the dead letter remains until the event is settled.
 //
-// It returns [mesh.ErrNoDeadLetter] if no dead letter has that sequence. It returns a StateError if the event has been
+// It returns [meshtype.ErrNoDeadLetter] if no dead letter has that sequence. It returns a StateError if the event has been
 // settled since, if it was replayed and has a newer dead letter, or if the subscription no longer exists.
 func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadReplay, error) {
 	letter, err := engine.Of(o.Mesh).DeadLetters.DeadLetter(ctx, seq)

@@ -15,27 +15,6 @@ import (
 	"jetmesh/mesh"
 )
 
-// debounceOne writes a debounced event, or replaces the one that waits under its key. Its first parameters are those of
-// [insertOne]. The SQL function debounce does the same.
-//
-// Writers that follow each other without a pause would keep the row locked, and the relay could never move it. So the
-// first of them after the latest time takes the key off the row.
-const debounceOne = `
-insert into {{schema}}.scheduled as s (` + store.WrittenColumns + `, debounce_key, not_before, debounce_until)
-select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz,
-	$14::text, clock_timestamp() + $15::bigint * interval '1 us', clock_timestamp() + $16::bigint * interval '1 us'
-` + fromStateIfSizeFits + `
-on conflict (debounce_key, event_type, consumer) where debounce_key is not null do update set
-	aggregate_type = excluded.aggregate_type, aggregate_id = excluded.aggregate_id, idempotency_key = excluded.idempotency_key,
-	payload = excluded.payload, content_type = excluded.content_type, headers = excluded.headers, trace_id = excluded.trace_id,
-	max_retries = excluded.max_retries, occurred_at = excluded.occurred_at,
-	not_before = least(clock_timestamp() + $15::bigint * interval '1 us', s.debounce_until),
-	debounce_key = case when s.debounce_until > clock_timestamp() then s.debounce_key end
-returning id::text, encode(timestamptz_send(created_at), 'hex'), encode(timestamptz_send(not_before), 'hex')`
-
-// debounceOnePublished is debounceOne for the log of published events; see [topicLogTarget] for the extra condition.
-var debounceOnePublished = strings.NewReplacer(", event_type, consumer)", ", event_type)", "{{wake}}", "and $3::text = ''").Replace(rewriteForTopicLog(debounceOne))
-
 // takeDebounce moves a valid Debounce out of event i. It returns the error of an invalid one.
 //
 // Each write gets a new idempotency key. If a failover brings back an event that was already handled, and a write then
@@ -151,7 +130,7 @@ func (s Schema) writePlain(ctx context.Context, d driver, in *writeInput, at []i
 func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (Written, error) {
 	e, by := in.events[i], in.debounces[i]
 	expression, payload := d.payload(e.Payload)
-	statement := s.SQL(strings.NewReplacer("{{payload}}", expression, "{{wake}}", "").Replace(in.to.debounced))
+	statement := s.SQL(strings.Replace(in.to.debounced, "{{payload}}", expression, 1))
 	args := []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey, payload, e.ContentType, in.headers[i],
 		e.TraceID, store.MaxRetriesColumn(&e), timeText(e.Time), by.Key, by.Quiet.Microseconds(), by.AtMost.Microseconds()}
 	w := Written{Row: Row{Event: e}}

@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"jetmesh/internal/outbox/store"
-	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -22,8 +21,7 @@ type insertTarget struct {
 	table               string
 	notice              string // NOTIFY payload that tells the relay which table has new events
 	rows, scheduledRows string // SQL for the target's events and scheduled events, with the outbox's columns
-	// The target's versions of the statements insertOne, insert, insertScheduled and debounceOne.
-	one, many, scheduled, debounced string
+	inserts
 	// delivered returns the largest form in which a handler can receive the event. Validation checks that form.
 	delivered func(*mesh.Event) (*mesh.Event, error)
 	// keepsOwnHeaders is for an edited event, which keeps the headers that the mesh has added to its original.
@@ -32,7 +30,7 @@ type insertTarget struct {
 
 var outboxTarget = &insertTarget{
 	table: "outbox", notice: store.WrittenNotice, rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
-	one: insertOne, many: insert, scheduled: insertScheduled, debounced: debounceOne,
+	inserts: insertsInto(insertTables{Events: "outbox", Scheduled: "scheduled", HasConsumer: true}),
 	delivered: func(e *mesh.Event) (*mesh.Event, error) {
 		if e.Consumer == "" && e.Type != "" {
 			return e, errors.Join(e.Validate(), errors.New("an event without a subscriber is for Publish; to write it, use the topic's For(subscriber).New"))
@@ -40,63 +38,6 @@ var outboxTarget = &insertTarget{
 		return e, nil
 	},
 }
-
-// insertOne writes one event if its size, $1, fits the server's max_payload. It exists because Postgres takes longer to
-// set up the plan of [insert] than to write one row. {{payload}} is the driver's expression for the payload.
-const insertOne = `
-insert into {{schema}}.outbox (` + store.WrittenColumns + `)
-select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
-` + fromStateIfSizeFits + `
-on conflict do nothing
-returning ` + insertedColumns
-
-// insertedColumns are returned for each new event. The id and the time come as text, which pgx scans into strings
-// fastest. The last is true if an insert of the transaction has left a sleeping relay for [Client.InTx] to wake.
-const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex'), (current_setting('jetmesh.wake', true) = 'on') is true`
-
-// fromStateIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
-// any row takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
-const fromStateIfSizeFits = `from ` + store.WriterState + ` where max_payload >= $1::int and pg_current_xact_id() is not null and ` + writerSettings + ` {{wake}}`
-
-// insertInputCTE is the start of the statements that write several events. {{input}} is the driver's select of the
-// events, with parameters from $2 on.
-const insertInputCTE = `
-with fits as materialized (select ` + fromStateIfSizeFits + ` limit 1),
-input (` + store.WrittenColumns + `, ord) as (
-	{{input}}
-)`
-
-// insert writes several events, or none if one is too large.
-const insert = insertInputCTE + `
-insert into {{schema}}.outbox (` + store.WrittenColumns + `)
-select ` + store.WrittenColumns + ` from fits, input order by ord
-on conflict do nothing
-returning ` + insertedColumns
-
-// insertScheduled replaces insert if any event has a NotBefore. Other calls do not touch table scheduled, and need no
-// privilege on it. {{times}} is a JSON list with a time, or "", for each event.
-const insertScheduled = insertInputCTE + `,
-timed as materialized (
-	select i.*, nullif(t.at, '')::timestamptz as not_before
-	from fits, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord)
-),
-at_once as (
-	insert into {{schema}}.outbox (` + store.WrittenColumns + `)
-	select ` + store.WrittenColumns + ` from timed where not_before is null order by ord
-	on conflict do nothing
-	returning id, seq, created_at, idempotency_key
-),
-later as (
-	insert into {{schema}}.scheduled (not_before, ` + store.WrittenColumns + `)
-	select not_before, ` + store.WrittenColumns + ` from timed t where not_before is not null
-		and not exists (select from {{schema}}.outbox o where o.id = t.id)
-		and not exists (select from {{schema}}.outbox o where o.idempotency_key = t.idempotency_key)
-		and not exists (select from at_once o where o.idempotency_key = t.idempotency_key)
-	order by ord
-	on conflict do nothing
-	returning id, created_at
-)
-select ` + insertedColumns + ` from (select id, seq, created_at from at_once union all select id, 0, created_at from later) written`
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
@@ -110,10 +51,6 @@ func (s Schema) withWake(to *insertTarget, statement string, wake bool) string {
 	}
 	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
-
-// writerSettings is a condition that is always true. It makes the commit wait for the disk, so that no event is handled
-// before its transaction is durable. It also keeps a vanished writer from holding its keys for hours.
-const writerSettings = `(` + readcommitted.DurableCommitSQL + `) is distinct from '' and ` + readcommitted.KeepsAlive
 
 // write writes prepared events. If it returns a [*TakenError], the other events are still written.
 func (s Schema) write(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
@@ -140,7 +77,7 @@ func (s Schema) writeNew(ctx context.Context, d driver, in *writeInput, notify b
 	return written, nil
 }
 
-// insertOneCache caches the final SQL of [insertOne] for each of its variants. Building it on each call took a tenth of
+// insertOneCache caches the final SQL of [inserts].one for each of its variants. Building it on each call took a tenth of
 // Write's client time.
 var insertOneCache sync.Map
 

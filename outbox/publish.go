@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"strings"
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/outbox/store"
@@ -25,24 +24,8 @@ func (c Client[Tx]) Publish(ctx context.Context, tx Tx, events ...mesh.Event) ([
 
 var topicLogTarget = &insertTarget{
 	table: "topic_event", notice: store.PublishedNotice, rows: publishedRows, scheduledRows: scheduledPublishedRows,
-	// The extra condition lets Postgres infer the type of the consumer parameter, which the log does not use.
-	one:  strings.Replace(rewriteForTopicLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
-	many: rewriteForTopicLog(insert), scheduled: rewriteForTopicLog(insertScheduled), debounced: debounceOnePublished,
+	inserts:   insertsInto(insertTables{Events: "topic_event", Scheduled: "topic_scheduled"}),
 	delivered: subscribers.LargestCopy,
-}
-
-// rewriteForTopicLog rewrites an insert into the outbox for the log, whose tables lack the consumer. The log's seq is
-// not returned, because it cannot be compared with an event's Sequence.
-func rewriteForTopicLog(statement string) string {
-	columns := strings.Replace(store.WrittenColumns, "consumer, ", "", 1)
-	return strings.NewReplacer(
-		"{{schema}}.outbox", "{{schema}}.topic_event",
-		"{{schema}}.scheduled", "{{schema}}.topic_scheduled",
-		store.WrittenColumns+", ord)", store.WrittenColumns+", ord)", // the column list of the driver's input stays unchanged
-		store.WrittenColumns, columns,
-		"$3::text, ", "",
-		"id::text, seq,", "id::text, 0::bigint,",
-	).Replace(statement)
 }
 
 // publishedRows and scheduledPublishedRows give the log's tables the columns of the outbox; see [scheduledRows].

@@ -68,7 +68,7 @@ const (
 //	m.Handle(box.Recur(outbox.Recurring{Name: "nightly-report", Cron: "0 3 * * *", Zone: "Europe/Berlin", Event: ReportDue.New("sales", Report{})}))
 //
 // The outbox's relay makes one event for each occurrence, however many processes declare it, and also while none runs.
-// [mesh.Mesh.Run] refuses a schedule that is wrong.
+// A service's start refuses a schedule that is wrong.
 //
 // A changed schedule applies once its first process has started. After a rollback, the former one returns within five
 // minutes. A schedule that is taken out of the code goes on, and jetmesh doctor names it until an operator removes it.

@@ -21,7 +21,7 @@ const (
 	StatusSkipped     = "skipped"     // skipped by an operator, or as a duplicate of another outbox's event
 )
 
-// A Row is an event in its outbox. The fields of the embedded event are listed at [jetmesh/mesh/event.Event].
+// A Row is an event in its outbox. The fields of the embedded event are listed at [mesh.Event].
 type Row struct {
 	mesh.Event
 	Seq          int64 // may still rise at commit, if another transaction writes to the aggregate meanwhile

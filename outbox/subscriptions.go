@@ -41,3 +41,9 @@ func (o Operator) SetSubscription(ctx context.Context, name string, to mesh.Sett
 func (o Operator) Blocked(ctx context.Context, subscription string) ([]meshtype.BlockedKey, error) {
 	return engine.Of(o.Mesh).Ledger.Blocked(ctx, subscription)
 }
+
+// ApplyTopology creates missing streams and buckets, and verifies the existing ones, as `jetmesh topology apply` does. Its
+// error names each stream that differs. It needs the admin role.
+func (o Operator) ApplyTopology(ctx context.Context, t mesh.Topology) error {
+	return engine.Of(o.Mesh).Topology.ApplyTopology(ctx, t)
+}

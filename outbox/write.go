@@ -42,7 +42,7 @@ type Written struct {
 // [Client.Cancel]. So does an event with a [mesh.Debounce], which takes a round trip of its own.
 //
 // An event without a trace id gets the context's, or else a new one that the transaction's events share. With a
-// handler's context, the event records the handled event as its cause; see [jetmesh/mesh/event.Event.Trace].
+// handler's context, the event records the handled event as its cause; see [mesh.Event.Trace].
 // A handler may pass on its event's headers: those that the mesh has added are left out. See also
 // [Client.WithContextHeaders].
 //

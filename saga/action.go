@@ -13,9 +13,9 @@ import (
 
 // Defaults for [Action] and [Retry].
 const (
-	DefaultCallTimeout = 30 * time.Second
-	DefaultTries       = 3
-	DefaultPause       = 200 * time.Millisecond
+	defaultCallTimeout = 30 * time.Second
+	defaultTries       = 3
+	defaultPause       = 200 * time.Millisecond
 )
 
 // An Action is a call to an external system, together with the call that undoes it. It fulfils requirements of type R
@@ -82,10 +82,10 @@ func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 	if err := act.check(strict); err != nil {
 		return nil, fmt.Errorf("register action %.128q: %w", act.Code, err)
 	}
-	timeout := cmp.Or(act.Timeout, DefaultCallTimeout)
+	timeout := cmp.Or(act.Timeout, defaultCallTimeout)
 	e := &action{
 		code: act.Code, requirementType: reflect.TypeFor[R](), aggregateType: reflect.TypeFor[A](),
-		retry: Retry{cmp.Or(act.Retry.Tries, DefaultTries), cmp.Or(act.Retry.Pause, DefaultPause)},
+		retry: Retry{cmp.Or(act.Retry.Tries, defaultTries), cmp.Or(act.Retry.Pause, defaultPause)},
 		forward: func(ctx context.Context, k Key, a, r any) (any, error) {
 			return act.Forward(ctx, k, a.(A), r.(R))
 		},

@@ -26,10 +26,10 @@ import (
 
 // Defaults of [Config].
 const (
-	DefaultLease           = time.Minute
-	DefaultRollbackTimeout = 2 * time.Minute
-	DefaultSettleTimeout   = 10 * time.Second
-	DefaultRulesTimeout    = 10 * time.Minute
+	defaultLease           = time.Minute
+	defaultRollbackTimeout = 2 * time.Minute
+	defaultSettleTimeout   = 10 * time.Second
+	defaultRulesTimeout    = 10 * time.Minute
 )
 
 const defaultName = "saga"
@@ -133,10 +133,10 @@ func New(cfg Config) (*Executor, error) {
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, defaultName)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
-	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
-	cfg.RollbackTimeout = cmp.Or(cfg.RollbackTimeout, DefaultRollbackTimeout)
-	cfg.SettleTimeout = cmp.Or(cfg.SettleTimeout, DefaultSettleTimeout)
-	cfg.RulesTimeout = cmp.Or(cfg.RulesTimeout, DefaultRulesTimeout)
+	cfg.Lease = cmp.Or(cfg.Lease, defaultLease)
+	cfg.RollbackTimeout = cmp.Or(cfg.RollbackTimeout, defaultRollbackTimeout)
+	cfg.SettleTimeout = cmp.Or(cfg.SettleTimeout, defaultSettleTimeout)
+	cfg.RulesTimeout = cmp.Or(cfg.RulesTimeout, defaultRulesTimeout)
 	x := &Executor{cfg: cfg, tx: cfg.Transactor, metrics: newMetrics("executor")}
 	if x.tx == nil {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}

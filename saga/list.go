@@ -73,7 +73,7 @@ type Filter struct {
 
 // Page sizes of [Operator.List].
 const (
-	DefaultLimit = 50
+	defaultLimit = 50
 	MaxLimit     = 200
 )
 
@@ -104,11 +104,11 @@ func scanSaga(row pgx.CollectableRow) (s Saga, err error) {
 }
 
 // List returns one page of sagas, the newest first. A handler's saga with a Work.ID is as old as its event. limit is 1 to
-// [MaxLimit]; 0 means [DefaultLimit]. cursor is the previous page's NextCursor, or "" for the first page. An
+// [MaxLimit]; 0 means 50. cursor is the previous page's NextCursor, or "" for the first page. An
 // invalid argument returns a [*mesh.FieldError].
 func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) (Page, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	limit = cmp.Or(limit, DefaultLimit)
+	limit = cmp.Or(limit, defaultLimit)
 	if limit < 1 || limit > MaxLimit {
 		return Page{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to %d, not %d", MaxLimit, limit)}
 	}

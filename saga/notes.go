@@ -8,7 +8,7 @@ import (
 // relayNotes are what relays tell operators about a saga that is being undone. They share the column result with the
 // [storedFailure].
 type relayNotes struct {
-	// Retrying is set once RetryFor has applied. sibling.FailingSagaSQL looks for it.
+	// Retrying is set once RetryFor has applied. eventstate.FailingSagaSQL looks for it.
 	Retrying bool `json:"retrying,omitempty"`
 	// BarrierRetention is that of the relay that gave the saga up, if it is shorter than the default.
 	BarrierRetention time.Duration `json:"barrierRetentionNs,omitempty"`

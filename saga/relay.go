@@ -31,12 +31,12 @@ const MaxPasses = 5
 
 // Defaults of [RelayConfig].
 const (
-	DefaultInterval     = 5 * time.Second
-	DefaultConcurrency  = 4
-	DefaultBackoff      = 30 * time.Second
-	DefaultMaxBackoff   = 10 * time.Minute
-	DefaultOrphanAfter  = 10 * time.Minute
-	DefaultDrainTimeout = 30 * time.Second
+	defaultInterval     = 5 * time.Second
+	defaultConcurrency  = 4
+	defaultBackoff      = 30 * time.Second
+	defaultMaxBackoff   = 10 * time.Minute
+	defaultOrphanAfter  = 10 * time.Minute
+	defaultDrainTimeout = 30 * time.Second
 	DefaultRetention    = 7 * 24 * time.Hour
 	DefaultDeadConsumer = "sagas"
 )
@@ -112,15 +112,15 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
-	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
-	cfg.Interval = cmp.Or(cfg.Interval, DefaultInterval)
+	cfg.Lease = cmp.Or(cfg.Lease, defaultLease)
+	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
 	sharesPool := cfg.Concurrency == 0
-	cfg.Concurrency = cmp.Or(cfg.Concurrency, DefaultConcurrency)
+	cfg.Concurrency = cmp.Or(cfg.Concurrency, defaultConcurrency)
 	cfg.RetryFor = defaults.Wait(cfg.RetryFor, defaults.RetryFor)
-	cfg.Backoff = cmp.Or(cfg.Backoff, DefaultBackoff)
-	cfg.MaxBackoff = cmp.Or(cfg.MaxBackoff, max(DefaultMaxBackoff, cfg.Backoff))
-	cfg.OrphanAfter = cmp.Or(cfg.OrphanAfter, DefaultOrphanAfter)
-	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, DefaultDrainTimeout)
+	cfg.Backoff = cmp.Or(cfg.Backoff, defaultBackoff)
+	cfg.MaxBackoff = cmp.Or(cfg.MaxBackoff, max(defaultMaxBackoff, cfg.Backoff))
+	cfg.OrphanAfter = cmp.Or(cfg.OrphanAfter, defaultOrphanAfter)
+	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, defaultDrainTimeout)
 	cfg.DeadConsumer = cmp.Or(cfg.DeadConsumer, DefaultDeadConsumer)
 	errs := []error{logErr, check.Retention("Retention", cfg.Retention), check.Retention("BarrierRetention", cfg.BarrierRetention)}
 	errs = append(errs, check.Retention("RetryFor", cfg.RetryFor))

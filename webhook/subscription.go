@@ -81,7 +81,7 @@ type route struct {
 }
 
 // Subscription delivers the events of a consumer to its endpoints, and owns the consumer: the receiver's response
-// decides the event's status. [mesh.Mesh.Run] reports all invalid settings at once.
+// decides the event's status. A service's start reports all invalid settings at once.
 func Subscription(cfg Config) mesh.Subscription {
 	if cfg.Consumer == "" {
 		cfg.Consumer = defaultConsumer

@@ -89,7 +89,7 @@ func (s *Server) Ready() error {
 	return nil
 }
 
-// WaitStarted waits until this instance is active and its subscriptions have started; see [mesh.Mesh.WaitStarted]. It
+// WaitStarted waits until this instance is active and its subscriptions have started; see [service.Handlers.WaitStarted]. It
 // returns an error if Run returns first, or ctx ends.
 func (s *Server) WaitStarted(ctx context.Context) error { return s.startup.Wait(ctx) }
 

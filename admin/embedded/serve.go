@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
 	"jetmesh/outbox/service"
 )
@@ -102,10 +103,7 @@ func runWithConsole(ctx, held context.Context, svc *service.Service, a *admin.Ad
 	administering, stopAdmin := context.WithCancel(held)
 	defer stopAdmin()
 	parts.Go(func() error { defer stopAdmin(); return svc.Run(ctx) })
-	parts.Go(func() error { return a.Run(administering) })
-	if console != nil {
-		parts.Go(func() error { return a.Serve(administering, console) })
-	}
+	parts.Go(func() error { return roles.Admin(administering, a, console) })
 	return parts.Wait()
 }
 

@@ -104,14 +104,6 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 	}
 }
 
-func TestBenchTopicsRunsOnlyTheChosenPhase(t *testing.T) {
-	t.Parallel()
-	got := runBench(t, "topics", "--phases", "history", "--old-events", "200")
-	if rss, _ := got["history_rss_mb"].(float64); rss <= 0 || got["history_events"] != 200.0 || got["end_to_end_per_s"] != nil {
-		t.Errorf("got %v, want the relay's size for 200 old events, and no figure of another phase", got)
-	}
-}
-
 // checkCosts checks that these phases report CPU time, and removes it from the result.
 func checkCosts(t *testing.T, result map[string]any, phases ...string) {
 	t.Helper()
@@ -125,14 +117,6 @@ func checkCosts(t *testing.T, result map[string]any, phases ...string) {
 	}
 	if runtime.GOOS == "linux" && !slices.Equal(got, phases) {
 		t.Errorf("CPU times %v, want those of %q", costs, phases)
-	}
-	if runtime.GOOS == "linux" && slices.Contains(phases, "bare_relay") {
-		for _, key := range []string{"relay_total_cpu_us", "bare_relay_total_cpu_us", "relay_of_bare_by_cpu", "end_to_end_of_bare_by_cpu"} {
-			if v, _ := result[key].(float64); v <= 0 {
-				t.Errorf("%s is %v, want a positive number", key, result[key])
-			}
-			delete(result, key)
-		}
 	}
 }
 

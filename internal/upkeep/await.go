@@ -14,7 +14,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// AwaitTopology is [mesh.Mesh.ApplyTopology] for a starting server: it tries again while NATS does not answer, as on a
+// AwaitTopology applies the topology for a starting server: it tries again while NATS does not answer, as on a
 // slow disk, and while streams are missing that its user may not create. It returns an answer that refuses a
 // stream, such as for too few servers.
 func AwaitTopology(ctx context.Context, m *mesh.Mesh, t mesh.Topology) error {

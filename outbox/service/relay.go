@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -30,15 +31,8 @@ func (s *Service) runRelay(ctx context.Context, nc *nats.Conn) error {
 			return fmt.Errorf("service: the user of NATSURL cannot run the relay, set RelayNATSURL: %w", err)
 		}
 	}
-	done, err := s.monitor.Watch(m, relay.Collector())
-	if err != nil {
-		return err
-	}
-	defer done()
-	s.monitor.Relay.Store(relay)
-	s.relay.Store(m)
 	defer s.relay.Store(nil)
-	return relay.Run(ctx)
+	return roles.Relay(ctx, relay, m, s.monitor, func() { s.relay.Store(m) })
 }
 
 // settleTimeout bounds the wait for the relay at shutdown. The next relay settles the rows that are left.

@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine"
@@ -22,8 +21,8 @@ import (
 	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/ownpool"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
-	"jetmesh/saga/command"
 )
 
 // Run runs a service until ctx ends. It is [New] followed by [Service.Run].
@@ -88,7 +87,7 @@ func (s *Service) Ready() error {
 	return nil
 }
 
-// WaitStarted waits until the subscriptions have started; see [mesh.Mesh.WaitStarted]. It returns an error if Run
+// WaitStarted waits until the subscriptions have started; see [Handlers.WaitStarted]. It returns an error if Run
 // returns first, or ctx ends. It may be called before Run.
 func (s *Service) WaitStarted(ctx context.Context) error { return s.startup.Wait(ctx) }
 
@@ -228,14 +227,12 @@ func (s *Service) runHandlers(ctx context.Context, nc *nats.Conn) error {
 		defer done()
 	}
 	defer s.startup.Follow(engine.Of(m).WaitStarted)()
-	parts, ctx := errgroup.WithContext(ctx)
+	parts := []roles.Role{engine.Of(m).Run}
 	if s.cfg.Commands {
-		m.Handle(command.Bridge(command.Commands{Mesh: m}))
-		parts.Go(func() error { return command.Sweeper{Mesh: m, Logger: s.cfg.Logger}.Run(ctx) })
+		parts[0] = roles.Commands(m, s.cfg.Logger)
 	}
 	for _, work := range s.cfg.Workers {
-		parts.Go(func() error { return work(ctx, m) })
+		parts = append(parts, func(ctx context.Context) error { return work(ctx, m) })
 	}
-	parts.Go(func() error { return engine.Of(m).Run(ctx) })
-	return parts.Wait()
+	return roles.Together(ctx, parts...)
 }

@@ -112,7 +112,7 @@ func (x *Executor) Handle(handlers ...Handler) {
 // It returns an error if that bridge cannot start.
 //
 // Run returns an error if a setting, a handler or the topology is invalid, or a NATS permission is missing at the
-// start. It returns [nats.ErrConnectionClosed] if the connection was closed permanently: see [mesh.KeepConnected]. It
+// start. It returns [nats.ErrConnectionClosed] if the connection was closed permanently: see [engine.KeepConnected]. It
 // retries after other network and server errors.
 func (x *Executor) Run(ctx context.Context) error {
 	ctx, stopAdvice := advice.Receive(ctx, x.log)

@@ -20,7 +20,7 @@ import (
 // process.
 //
 // It subscribes to the awaited topics from the start of its oldest open flow, so a flow may start before the handler
-// first runs. While the database fails, it postpones its events. [mesh.Mesh.Run] reports mistakes in the definition.
+// first runs. While the database fails, it postpones its events. A service's start reports mistakes in the definition.
 func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 	d := r.Definition
 	h := &handler[S, Tx]{Runner: r}

@@ -25,7 +25,7 @@ import (
 type orderedOwners map[string]string
 
 // readOrderedOwners returns none for a job that replays no events. It leaves out flows, which expect late events. After
-// a [mesh.UnansweredError], it returns the others.
+// a [meshtype.UnansweredError], it returns the others.
 func (s *Handlers) readOrderedOwners(ctx context.Context, jobKind string) (orderedOwners, error) {
 	if jobKind != string(client.ReplayEvents) && jobKind != string(client.ReplayDeadLetters) {
 		return nil, nil

@@ -32,7 +32,7 @@ type failureList struct {
 	usedAt time.Time // guarded by failureTracker.mu
 
 	mu   slowlock.Mutex
-	keys []string // the failed targets, as keys in the form of mesh.Replays
+	keys []string // the failed targets, as keys in the form of meshtype.Replays
 	has  map[string]bool
 }
 

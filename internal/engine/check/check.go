@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Errorf returns a [event.FieldError]. Its reason continues a sentence that begins with the field.
+// Errorf returns a [mesh.FieldError]. Its reason continues a sentence that begins with the field.
 func Errorf(field, format string, args ...any) error {
 	return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }

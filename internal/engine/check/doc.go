@@ -1,3 +1,3 @@
-// Package check reports invalid settings and arguments of the engine as [event.FieldError]s, by the rules that apply to
+// Package check reports invalid settings and arguments of the engine as [mesh.FieldError]s, by the rules that apply to
 // events.
 package check

@@ -42,7 +42,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 	return d.admit(ctx)
 }
 
-// admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
+// admit performs every wait before a handler starts: the event must be due, the subscription's [mesh.Limit] must
 // allow the start, a transactional handler must have its connection, and the subscription must not be paused. The pause is
 // checked last, because it may begin during any wait. If admit returns false, the message needs no further work.
 func (d *delivery) admit(ctx context.Context) bool {
@@ -193,7 +193,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 	}
 }
 
-// awaitLimit waits for a permit if the subscription has a [meshtype.Limit] and a handler for the event.
+// awaitLimit waits for a permit if the subscription has a [mesh.Limit] and a handler for the event.
 func (d *delivery) awaitLimit(ctx context.Context) bool {
 	if d.r.limiter == nil {
 		return true
@@ -213,7 +213,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 	return d.due(ctx)
 }
 
-// releasePermit ends the delivery's share of the [meshtype.Limit], if it has one.
+// releasePermit ends the delivery's share of the [mesh.Limit], if it has one.
 func (d *delivery) releasePermit() {
 	if d.permit != nil {
 		d.r.limiter.Release(d.permit)

@@ -211,7 +211,7 @@ func (s *Subscription) order() registry.Order {
 }
 
 // Place claims the subscriptions' names and consumers and creates their durables. It runs no handler. See
-// mesh.Mesh.Place for the full contract.
+// service.Handlers.Place for the full contract.
 func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 	stream, err := pool.bus.Events(ctx)
 	if err != nil {

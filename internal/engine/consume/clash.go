@@ -55,7 +55,7 @@ func (d *delivery) mayHaveLostID(ctx context.Context) bool {
 	return r != nil && d.r.bus.Now().Sub(r.Proven.NoticedAt) < lostIDsReturnWithin
 }
 
-// SetApart implements [sibling.Recall]. Two outboxes may use the same keys every day, but one outbox gives a key to another
+// SetApart implements [handlerdb.Recall]. Two outboxes may use the same keys every day, but one outbox gives a key to another
 // tenant or aggregate only after it has lost or purged the first event.
 func (w *connectionWait) SetApart(ctx context.Context, earlier handlerdb.Repeat) (bool, error) {
 	d := w.d
@@ -69,7 +69,7 @@ func (w *connectionWait) SetApart(ctx context.Context, earlier handlerdb.Repeat)
 	return reused, err
 }
 
-// NoteRepeat implements [sibling.Recall].
+// NoteRepeat implements [handlerdb.Recall].
 func (w *connectionWait) NoteRepeat(r handlerdb.Repeat) { w.d.repeat.Store(&r) }
 
 // overridesClash reports whether an operator has replayed the event after a clash. A later generation does not prove

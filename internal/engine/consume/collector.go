@@ -43,7 +43,7 @@ var (
 	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
 )
 
-// NewCollector exports the metrics of a process's pools, see mesh.CollectorOf.
+// NewCollector exports the metrics of a process's pools, see engine.CollectorOf.
 func NewCollector(pools func() []*Pool) prometheus.Collector { return &collector{pools: pools} }
 
 type collector struct {

@@ -133,17 +133,17 @@ func (w *connectionWait) missedDecision(ctx context.Context) bool {
 	return w.d.r.pool.decided.Lags() && w.d.mayBeSuperseded(ctx)
 }
 
-// AwaitRate implements [sibling.Recall]. Only a repeated run can have waited for an earlier one's note.
+// AwaitRate implements [handlerdb.Recall]. Only a repeated run can have waited for an earlier one's note.
 func (w *connectionWait) AwaitRate(ctx context.Context) {
 	if d := w.d; d.permit != nil && d.mayHaveRun() {
 		d.r.limiter.StartAgain(ctx, d.permit, time.Since(d.startedAt))
 	}
 }
 
-// BeforeNote implements [sibling.Recall].
+// BeforeNote implements [handlerdb.Recall].
 func (w *connectionWait) BeforeNote() { w.d.awaitsNote.Store(true) }
 
-// AfterNote implements [sibling.Recall]. Postgres ends a hung run's transaction, but the run keeps its place in the
+// AfterNote implements [handlerdb.Recall]. Postgres ends a hung run's transaction, but the run keeps its place in the
 // pool. So one event's retries could take the whole pool.
 func (w *connectionWait) AfterNote(ctx context.Context) error {
 	w.d.awaitsNote.Store(false)
@@ -156,10 +156,10 @@ func (w *connectionWait) AfterNote(ctx context.Context) error {
 	return nil
 }
 
-// IsWithdrawn implements [sibling.Recall]. A handler that starts promptly counts as running, and needs no second look.
+// IsWithdrawn implements [handlerdb.Recall]. A handler that starts promptly counts as running, and needs no second look.
 func (w *connectionWait) IsWithdrawn(ctx context.Context) bool {
 	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.missedDecision(ctx) || w.d.r.gate.closed(ctx))
 }
 
-// NoteCommitting implements [sibling.Recall].
+// NoteCommitting implements [handlerdb.Recall].
 func (w *connectionWait) NoteCommitting() { w.d.committing.Store(true) }

@@ -7,7 +7,7 @@ import (
 	"jetmesh/internal/obs/advice"
 )
 
-// A sizedDatabase is a [sibling.Database] that can report the size of its connection pool.
+// A sizedDatabase is a [handlerdb.Database] that can report the size of its connection pool.
 type sizedDatabase interface {
 	// Capacity returns a comparable value that identifies the pool, whatever wraps it, and the pool's maximum number of
 	// connections. The maximum is 0 if it is unknown.

@@ -35,7 +35,7 @@ const (
 // A settlement is a finished attempt. The outcome writer stores its outcome, and then acks or naks its message.
 type settlement struct {
 	source   string // the outbox that receives the outcome; "" to store none
-	inbox    string // where transactional handlers record successes; see [sibling.InboxHeader]; "" for none
+	inbox    string // where transactional handlers record successes; see [wire.InboxHeader]; "" for none
 	outcome  wire.Outcome
 	earlier  []wire.Outcome       // of the same run
 	delivery *delivery            // nil if there is no message to ack

@@ -80,7 +80,7 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 	return pool
 }
 
-// Run runs the subscriptions until ctx ends; see mesh.Mesh.Run. It calls started once all subscriptions have started.
+// Run runs the subscriptions until ctx ends; see service.Handlers.Run. It calls started once all subscriptions have started.
 // Run must be called only once.
 func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func()) error {
 	defer pool.bus.LogDenials(func() { pool.denied.Store(true) })()

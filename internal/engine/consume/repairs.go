@@ -112,13 +112,13 @@ func (d *delivery) yieldToRepair(ctx context.Context) bool {
 	return true
 }
 
-// ComparesMark implements [sibling.Recall].
+// ComparesMark implements [handlerdb.Recall].
 func (w *connectionWait) ComparesMark() bool {
 	r := w.d.r
 	return r.pool.keepers.CanWait(r.sub.Name) || !r.pool.bindings[r.sub.Name].admitted()
 }
 
-// AwaitsRepair implements [sibling.Recall]. The repairs may have changed while the event waited for its connection. They
+// AwaitsRepair implements [handlerdb.Recall]. The repairs may have changed while the event waited for its connection. They
 // are asked last, because a doubt ends only once they are known.
 func (w *connectionWait) AwaitsRepair(ctx context.Context, s handlerdb.Session) bool {
 	d := w.d
@@ -135,7 +135,7 @@ func (w *connectionWait) AwaitsRepair(ctx context.Context, s handlerdb.Session) 
 	return d.line.isHead && keepers.MissesEarlier(ctx, db, s, d.sub.Name, &d.event, d.meta.Sequence.Stream)
 }
 
-// NoteEffect implements [sibling.Recall].
+// NoteEffect implements [handlerdb.Recall].
 func (w *connectionWait) NoteEffect(key string, found bool) {
 	d := w.d
 	d.r.pool.keepers.NoteEffect(d.sub.database(&d.event), d.sub.Name, &d.event, key, found, time.Since(w.ended))

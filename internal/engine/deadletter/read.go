@@ -21,7 +21,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// DeadLetters lists dead letters, newest first, without their payloads. mesh.Mesh.DeadLetters has the full contract.
+// DeadLetters returns a page of dead letters, newest first, without payloads. limit is 1 to 200. Pass "" as cursor for
+// the first page, then the returned next, which is "" on the last page. Dead letters stored under a subscription's
+// former names are included.
 func (st *Store) DeadLetters(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
 	return st.Search(ctx, f, limit, cursor, Everything())
 }
@@ -180,8 +182,8 @@ func (st *Store) DeadLetter(ctx context.Context, seq uint64) (meshtype.DeadLette
 	return parseDeadLetter(msg.Header, msg.Data, seq), nil
 }
 
-// DeadLetterDepths counts the stored dead letters of each subscription that has some, by the server's index of
-// subjects. mesh.Mesh.DeadLetterDepths has the full contract.
+// DeadLetterDepths counts dead letters by subscription, omitting subscriptions with none. It uses the server's subject
+// index: two round trips, plus one per 100,000 subjects.
 func (st *Store) DeadLetterDepths(ctx context.Context) (map[string]uint64, error) {
 	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {

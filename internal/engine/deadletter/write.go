@@ -24,7 +24,7 @@ const (
 	hdrDeadAttempts     = "mesh-attempts" // the latest attempts, as JSON
 )
 
-// These limits keep a dead letter's headers within the 4 KiB that [event.Event.CheckSize] reserves. The other added
+// These limits keep a dead letter's headers within the 4 KiB that [mesh.Event.CheckSize] reserves. The other added
 // headers take up to 1.3 KiB.
 const (
 	maxAttempts      = 5

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A Seat is one event's place in a batch. It implements sibling.Connection.
+// A Seat is one event's place in a batch. It implements handlerdb.Connection.
 type Seat struct {
 	Owner any // [Request].Owner
 	Value any // the value given to [Call]

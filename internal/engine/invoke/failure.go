@@ -25,8 +25,8 @@ type Failure struct {
 	Permanent  bool          // a retry cannot help
 	Delay      time.Duration // delay before the next attempt; negative to use the backoff
 	Postponed  bool          // the run does not count as an attempt
-	Outage     bool          // postponed with [sibling.ErrOutage]
-	NotCalled  bool          // postponed with [sibling.ErrNotCalled]
+	Outage     bool          // postponed with [ErrOutage]
+	NotCalled  bool          // postponed with [ErrNotCalled]
 	// Why is the kind of a postponement. Read it with [Failure.Wait].
 	Why eventstate.Wait
 
@@ -89,7 +89,7 @@ func classify(err error) *Failure {
 // errorCoder lets a handler's error choose its own error code.
 type errorCoder interface{ ErrorCode() string }
 
-// errorCode returns the error's own code if it has a valid one, and otherwise [event.CodeError].
+// errorCode returns the error's own code if it has a valid one, and otherwise [mesh.CodeError].
 func errorCode(err error) string {
 	if c := errorCoder(nil); errors.As(err, &c) {
 		if code := c.ErrorCode(); bounds.ValidName(code, bounds.MaxConsumer) {

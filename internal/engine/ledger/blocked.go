@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/natsx/streamread"
 )
 
-// Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. See mesh.Mesh.Blocked.
+// Blocked lists the blocked aggregates of an ordered subscription, longest blocked first. See outbox.Operator.Blocked.
 func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]meshtype.BlockedKey, error) {
 	heads := BlockedHeads{}
 	err := l.each(ctx, l.RecordSubject(subscription, "*"), func(msg *streamread.Message) {

@@ -28,7 +28,7 @@ type Decision struct {
 	Passing bool `json:"-"`
 }
 
-// Decide opens a decision and stores rec, or returns [meshtype.ErrConflict] if the record is no longer at revision. The
+// Decide opens a decision and stores rec, or returns [mesh.ErrConflict] if the record is no longer at revision. The
 // decision is written first: after a crash between the writes it names a generation that no record has, and is closed
 // without effect.
 func (l *Ledger) Decide(ctx context.Context, rec *meshtype.Record, revision uint64) error {

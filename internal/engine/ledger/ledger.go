@@ -19,7 +19,7 @@ import (
 )
 
 // Ledger reads and writes records. Reads ask the stream's leader: the bucket has no
-// direct access, see [meshtype.Topology].
+// direct access, see [mesh.Topology].
 type Ledger struct {
 	*kv.Bucket
 	bus   *bus.Bus
@@ -49,7 +49,7 @@ func (l *Ledger) Record(ctx context.Context, subscription, eventID string) (r *m
 	return r, revision, nil
 }
 
-// Store writes the record, or returns [meshtype.ErrConflict] if it is no longer at revision. It drops the oldest
+// Store writes the record, or returns [mesh.ErrConflict] if it is no longer at revision. It drops the oldest
 // attempts if the record would exceed the server's max_payload.
 func (l *Ledger) Store(ctx context.Context, r *meshtype.Record, revision uint64) (uint64, error) {
 	data, err := l.encode(r)

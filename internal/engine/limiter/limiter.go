@@ -141,7 +141,7 @@ type Config struct {
 	LogFault     func(error) *zerolog.Event // starts the log entry for a failed request
 }
 
-// A Limiter enforces a subscription's [meshtype.Limit] in one process. It reserves concurrency slots and handler start
+// A Limiter enforces a subscription's [mesh.Limit] in one process. It reserves concurrency slots and handler start
 // times in the [sharedState].
 type Limiter struct {
 	cfg Config

@@ -17,7 +17,7 @@ const idleSlotKeepTime = 5 * time.Millisecond
 // offer that event to the same process first, and to another one only after a second nak.
 const secondOfferAfter = 500 * time.Millisecond
 
-// A Permit lets one handler start under a [meshtype.Limit].
+// A Permit lets one handler start under a [mesh.Limit].
 type Permit struct {
 	since   time.Time // when the delivery's message arrived
 	granted chan struct{}

@@ -15,7 +15,7 @@ type Checkpoint struct {
 	StreamCreated time.Time `json:"streamCreated"`        // distinguishes the stream from a recreated one
 	Seq           uint64    `json:"seq"`                  // stream sequence up to which every message is acked
 	At            time.Time `json:"at"`                   // when it was saved, by the server's clock
-	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // set by mesh.Mesh.PauseSubscription
+	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // set by outbox.Operator.PauseSubscription
 	PausedBy      string    `json:"pausedBy,omitempty"`   // who set the pause through the admin API
 	Service       string    `json:"service,omitempty"`    // the service that last started the subscription
 	Renames       []Rename  `json:"renames,omitempty"`    // the subscription's former names, oldest first

@@ -58,7 +58,7 @@ type Durable struct {
 	HeldBefore bool `json:"-"`
 
 	FairBy    string     `json:"fairBy,omitempty"`    // the header whose values are served in turn
-	FairQueue *FairQueue `json:"fairQueue,omitempty"` // nil if no event waits for its turn; mesh.Mesh.Durable leaves it out
+	FairQueue *FairQueue `json:"fairQueue,omitempty"` // nil if no event waits for its turn; Registry.Durable leaves it out
 }
 
 // A FairQueue describes the events that wait in the outboxes for their tenant's turn. It is about two seconds old.

@@ -59,7 +59,7 @@ func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err 
 	return j.Command, err
 }
 
-// RefuseMoving returns a [meshtype.ChangeError] while a move replaces the durable of a consumer's owner. The consumer
+// RefuseMoving returns a [mesh.ChangeError] while a move replaces the durable of a consumer's owner. The consumer
 // seems to have no owner then, but its messages will be delivered.
 func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 	var j changeJournal

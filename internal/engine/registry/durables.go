@@ -22,7 +22,8 @@ const (
 	metaConsumers = "mesh.consumers"
 )
 
-// Durables lists the durables of all subscriptions, by name. mesh.Mesh.Durables has the full contract.
+// Durables lists the durables of all subscriptions, sorted by name, in one round trip per 256 durables. If the error is
+// an [*meshtype.UnansweredError], the list is valid but omits the durables that the error names.
 func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 	infos, unanswered, err := reg.bus.JS.Durables(ctx, reg.bus.Names.EventsStream())
 	if err != nil {
@@ -81,7 +82,8 @@ func FiltersOf(cfg jetstream.ConsumerConfig) []string {
 	return cfg.FilterSubjects
 }
 
-// Owners lists the consumers that have an owner, and the owner's durable. mesh.Mesh.Owners has the full contract.
+// Owners maps each owned consumer to its owner's durable. If the error is an [*meshtype.UnansweredError], the map is valid but
+// omits the consumers of the durables that the error names.
 func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
 	list, err := reg.Durables(ctx)
 	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
@@ -150,7 +152,8 @@ func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error
 	return list, err
 }
 
-// Durable looks up the durable of a name. mesh.Mesh.Durable has the full contract.
+// Durable looks up one durable by name, which is much cheaper than [Registry.Durables]. found is false if no subscription
+// has that durable.
 func (reg *Registry) Durable(ctx context.Context, name string) (d meshtype.Durable, found bool, err error) {
 	info, err := reg.DurableInfo(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {

@@ -29,7 +29,7 @@ func moveCommand(mv mesh.Move) string {
 	return command
 }
 
-// MoveStore is the database side of a [meshtype.Move]. Package outbox implements it for Operator.Move.
+// MoveStore is the database side of a [mesh.Move]. Package outbox implements it for Operator.Move.
 type MoveStore interface {
 	// Target identifies the inbox to which the move copies inbox entries. A resumed move must have the same target.
 	Target() string

@@ -15,7 +15,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// PauseSubscription stops a subscription's deliveries until a future time. See mesh.Mesh.PauseSubscription. by names the
+// PauseSubscription stops a subscription's deliveries until a future time. See outbox.Operator.PauseSubscription. by names the
 // operator, and may be empty.
 func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time, by string) (meshtype.SubscriptionState, error) {
 	switch left := until.Sub(reg.bus.Now()); {

@@ -14,7 +14,15 @@ import (
 	"jetmesh/internal/natsx/streamread"
 )
 
-// RefilterSubscription changes the consumers of a subscription. See mesh.Mesh.RefilterSubscription.
+// RefilterSubscription changes the consumers of a subscription. Call it before deploying code that has the new
+// consumers.
+//
+// A durable has one position for all its consumers and cannot be rewound. So the durable is recreated at its
+// checkpoint, or at the first stored message of an added consumer if that is earlier. The other consumers' events from
+// that position on are handled again; the result again is their number.
+//
+// A consumer dropped from an owner is free for another owner, which starts at the consumer's oldest stored event. To
+// hand a consumer over without repeating events, use outbox's Operator.Move.
 func (reg *Registry) RefilterSubscription(ctx context.Context, name string, consumers []string, o meshtype.RefilterOptions) (again uint64, err error) {
 	consumers = union(consumers, nil)
 	if len(consumers) == 0 {

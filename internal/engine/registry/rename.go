@@ -22,7 +22,12 @@ import (
 	"jetmesh/mesh"
 )
 
-// RenameSubscription gives a subscription another name. mesh.Mesh.RenameSubscription has the full contract.
+// RenameSubscription renames a subscription, which keeps its position, failure records, open decisions and pending
+// replays. Its dead letters keep the old name and are listed under both. A process that still uses the old name gets an
+// error that reports the rename. While a process consumes the subscription, RenameSubscription returns [meshtype.ErrInUse]
+// unless force is set; with force, the events being handled run again.
+//
+// After a failure, call it again to resume.
 func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, force bool) error {
 	if !bounds.ValidName(to, bounds.MaxConsumer) {
 		return check.Errorf("name", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", to)

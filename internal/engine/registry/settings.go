@@ -24,7 +24,7 @@ func SetCommand(s mesh.Settings, subscription string) string {
 	return command
 }
 
-// SetSubscription changes the settings of a subscription while it runs. mesh.Mesh.SetSubscription has the full
+// SetSubscription changes the settings of a subscription while it runs. outbox.Operator.SetSubscription has the full
 // contract.
 func (reg *Registry) SetSubscription(ctx context.Context, name string, to mesh.Settings, wait time.Duration) error {
 	switch {

@@ -60,7 +60,7 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.Subscription
 	return list, nil
 }
 
-// Subscription reads one subscription, or [meshtype.ErrNoSubscription]. It asks about no other subscription.
+// Subscription reads one subscription, or [mesh.ErrNoSubscription]. It asks about no other subscription.
 func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if !bounds.ValidName(name, bounds.MaxConsumer) {
 		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
@@ -116,7 +116,14 @@ func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o mesh
 	return err
 }
 
-// EndSubscription deletes a subscription's durable and releases its name and consumers. See mesh.Mesh.EndSubscription.
+// EndSubscription deletes a subscription's durable and releases its name and consumers. Unless o.Forget is set, its
+// checkpoint, failure records and dead letters remain, and a later subscription of the same name resumes at the
+// checkpoint. An earlier owner of its consumers that returns resumes there too.
+//
+// New events for an owner's consumers wait in the outbox until they have an owner again, and their failures remain in
+// the outbox rows. A tap gets no further copies, and the relays skip those that it has not handled.
+//
+// After a failure, call it again to resume.
 func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) (done meshtype.Ended, err error) {
 	s, err := reg.Subscription(ctx, name)
 	if errors.Is(err, mesh.ErrNoSubscription) {

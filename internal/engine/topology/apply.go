@@ -20,8 +20,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
-// creates missing ones if mesh.Config.CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
+// EnsureTopology verifies that streams and buckets have the configuration that a relay needs,
+// ignoring their sizes, and creates missing ones if [mesh.Config].CreateStreams is set.
 func (m *Manager) EnsureTopology(ctx context.Context) error {
 	return m.compareLimitsAfter(ctx, m.ensureTopology(ctx))
 }

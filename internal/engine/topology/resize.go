@@ -20,8 +20,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// ChangeStreams is [Manager.ApplyTopology] that also gives existing streams the replicas and sizes that t sets.
-// mesh.Mesh.ChangeStreams has the full contract.
+// ChangeStreams is like [Manager.ApplyTopology], but also applies the replicas and sizes set in t to existing streams.
+// sizes maps stream names to bytes and overrides t. If a server limit had lowered a durable's max_ack_pending,
+// ChangeStreams raises it as far as is now allowed.
+//
+// It never deletes messages: it refuses to shrink a stream that would then be over 80% full. It needs the admin role.
 func (m *Manager) ChangeStreams(ctx context.Context, t mesh.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
 	for _, cfg := range requiredStreams(t, m.bus.Names) {

@@ -14,8 +14,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// CheckRights returns a [*meshtype.PermissionError] if the connection's user cannot do the main work of
-// mesh.Config.Role. mesh.Mesh.CheckRights has the full contract.
+// CheckRights returns a [*mesh.PermissionError] if the connection's user lacks the main permissions of [mesh.Config].Role.
+// Partial permissions, such as for some consumers only, pass. The check also passes if Role is unset or the server does
+// not report the user's permissions.
 func (m *Manager) CheckRights(ctx context.Context) error {
 	n := m.bus.Names
 	var needed []string

@@ -21,7 +21,8 @@ const minServerVersion = "2.12.6"
 // minMaxPayload is the smallest max_payload, in bytes, that leaves useful room for events.
 const minMaxPayload = 64 << 10
 
-// CheckServer returns an error if the server is unreachable or unsuitable for a mesh. See mesh.Mesh.CheckServer.
+// CheckServer returns an error if the server is unreachable, is too old, has too small a max_payload, or has no
+// JetStream for this account. In a cluster it checks only the connected server.
 func (m *Manager) CheckServer(ctx context.Context) error {
 	switch {
 	case m.bus.Conn.IsClosed():

@@ -166,8 +166,9 @@ func (m *Manager) streamsOfUser(ctx context.Context, t mesh.Topology) []jetstrea
 	return m.streamsOfRole(t)
 }
 
-// Streams looks up the mesh's streams and the streams of its buckets, with their state and, in a cluster, their
-// replicas. mesh.Mesh.Streams has the full contract.
+// Streams looks up the mesh's streams, including those of its buckets, with their state and, in a cluster, their
+// replicas. It omits streams that do not exist. If it returns an error, the list also omits the streams whose lookup
+// failed.
 func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error

@@ -5,7 +5,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 )
 
-// Blocked is mesh.Mesh.Blocked for many ordered subscriptions, from the records of a view.
+// Blocked is outbox.Operator.Blocked for many ordered subscriptions, from the records of a view.
 func (v *View) Blocked(ordered map[string]bool) map[string][]meshtype.BlockedKey {
 	if len(ordered) == 0 {
 		return nil

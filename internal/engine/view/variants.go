@@ -64,7 +64,7 @@ func (v *View) Matches(d *meshtype.DeadLetter, f ErrorFilter) bool {
 	return v.matcher(f)(v.failureOf(d))
 }
 
-// DeadLetters is mesh.Mesh.DeadLetters for the letters whose errors match.
+// DeadLetters is [deadletter.Store.DeadLetters] for the letters whose errors match.
 func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
 	return v.letters.Search(ctx, f, limit, cursor, v.narrowing(by))
 }

@@ -7,7 +7,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// SetHeaders sets the headers that [event.Event.Message] would make.
+// SetHeaders sets the headers that [mesh.Event.Message] would make.
 func SetHeaders(b *HeaderBuffer, e *mesh.Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
 	e.EachHeader(b.Set)

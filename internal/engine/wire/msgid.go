@@ -11,7 +11,7 @@ import (
 // A stream drops a message whose id it has seen within the dedupe window. So a repeat after a crash must get the same id,
 // and a message that must arrive again needs a new one. Streams store these ids, so every format here must stay.
 //
-// An event's first message has the id [event.Event.MsgID].
+// An event's first message has the id [mesh.Event.MsgID].
 
 // ReplayID is the id of a message to one subscription. An operator and the relay may both publish a generation: the
 // stream keeps one message.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,11 +15,8 @@ import (
 // libraries are the folders that services import.
 var libraries = []string{"mesh", "outbox", "saga", "webhook", "admin"}
 
-// foundations are the folders that the libraries are built on.
-var foundations = []string{"internal/engine", "internal/pg", "internal/natsx", "internal/jsonx", "internal/obs", "internal/text"}
-
-// vocabulary lists the public packages that the foundations may import: they hold only data.
-var vocabulary = []string{"mesh/event", "mesh/meshtype"}
+// foundations are the folders that the libraries are built on. They may import only mesh of those.
+var foundations = []string{"internal/engine", "internal/message", "internal/pg", "internal/natsx", "internal/jsonx", "internal/obs", "internal/text"}
 
 // userKits are for users' tests. Only tests and other kits may import them.
 var userKits = []string{"mesh/contracttest", "outbox/outboxtest", "saga/sagatest"}
@@ -26,9 +24,9 @@ var userKits = []string{"mesh/contracttest", "outbox/outboxtest", "saga/sagatest
 // banned lists imports that the order of packages would allow. Both sides are folders with everything below them.
 var banned = []struct{ from, imports []string }{
 	{[]string{"mesh", "internal/engine", "internal/natsx"}, []string{"github.com/jackc", "internal/pg", "github.com/gofiber", "github.com/nats-io/nats-server"}},
-	{[]string{"outbox"}, []string{"github.com/gofiber", "github.com/nats-io/nats-server"}},
-	{[]string{"webhook"}, []string{"saga"}},
-	{[]string{"cmd"}, []string{"internal/lab/testkit"}},
+	{[]string{"outbox", "internal/outbox", "internal/roles"}, []string{"github.com/gofiber", "github.com/nats-io/nats-server"}},
+	{[]string{"webhook", "internal/webhooks"}, []string{"saga"}},
+	{[]string{"cmd"}, []string{"internal/lab"}},
 	{[]string{"examples"}, []string{"internal", "cmd"}},
 }
 
@@ -77,7 +75,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			if slices.Contains(userKits, path) && !slices.Contains(userKits, pkg) {
 				t.Errorf("%s imports %s, which is for tests", pkg, path)
 			}
-			if within(pkg, foundations...) && within(path, libraries...) && !slices.Contains(vocabulary, path) {
+			if within(pkg, foundations...) && within(path, libraries...) && path != "mesh" {
 				t.Errorf("%s imports %s, which is built on it", pkg, path)
 			}
 			if within(path, "examples") && !within(pkg, "examples", "cmd", "internal/lab") {
@@ -120,4 +118,37 @@ func TestLibrariesLinkNoExporter(t *testing.T) {
 			t.Errorf("a library depends on %s", heavy)
 		}
 	}
+}
+
+func TestMeshOnlyDeclares(t *testing.T) {
+	for _, pkg := range dependencies(t, "mesh") {
+		if within(pkg, "internal/engine") {
+			t.Errorf("mesh depends on %s", pkg)
+		}
+	}
+	alias := regexp.MustCompile(`(?m)^type \w+(\[.*\])? = .*`)
+	walk(t, ".go", func(path, text string) {
+		if found := alias.FindString(text); found != "" && filepath.Base(filepath.Dir(path)) == "mesh" && !strings.HasSuffix(path, "_test.go") {
+			t.Errorf("%s has an alias, whose fields go doc does not show: %s", path, found)
+		}
+	})
+}
+
+func TestCommandLinksNoLaboratory(t *testing.T) {
+	for _, pkg := range dependencies(t, "cmd/jetmesh") {
+		if within(pkg, "internal/lab") {
+			t.Errorf("jetmesh depends on %s", pkg)
+		}
+	}
+}
+
+// dependencies lists a package and all that it imports, directly or not, relative to the module's root.
+func dependencies(t *testing.T, pkg string) []string {
+	t.Helper()
+	out, err := exec.Command("go", "list", "-deps", version.Module+"/"+pkg).Output()
+	all := strings.Fields(strings.ReplaceAll(string(out), version.Module+"/", ""))
+	if err != nil || !slices.Contains(all, pkg) {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return all
 }

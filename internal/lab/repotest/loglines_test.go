@@ -21,16 +21,16 @@ import (
 
 // logAreas are the sections of docs/reference/logs.md. A line belongs to the area with the longest prefix of its file.
 var logAreas = []struct{ title, prefixes string }{
-	{"Connections", "internal/natsx/natsconn internal/pg mesh/connect"},
-	{"Relay", "outbox internal/upkeep"},
+	{"Connections", "internal/natsx/natsconn internal/pg mesh/connect internal/engine/connection"},
+	{"Relay", "outbox internal/outbox internal/operator internal/upkeep"},
 	{"Handlers", "mesh internal/engine internal/obs internal/outbox/inbox outbox/service"},
 	{"Topics", "internal/outbox/topiclog internal/engine/consume/registrar internal/engine/consume/readmodel"},
 	{"Scheduled events", "outbox/recur internal/outbox/recurrer internal/outbox/relay/maintain_sched"},
 	{"Commands", "saga/command"},
 	{"Sagas", "saga"},
 	{"Flows", "saga/flow"},
-	{"Webhooks", "webhook internal/webhooks/hookqueue internal/webhooks/hookkeeper"},
-	{"Admin API", "admin"},
+	{"Webhooks", "webhook internal/webhooks"},
+	{"Admin API", "admin internal/console internal/operator/backup"},
 	{"Embedded NATS", "admin/embedded"},
 	{"The jetmesh command", "cmd internal/devserver internal/diagnose/health"},
 }
@@ -113,7 +113,7 @@ func logLines(t *testing.T) map[string]*logLine {
 	t.Helper()
 	lines := map[string]*logLine{}
 	for _, dir := range packages {
-		if within(dir, "internal/lab", "internal/lab/testkit") {
+		if within(dir, "internal/lab", "internal/bench") {
 			continue
 		}
 		files, err := filepath.Glob("../../../" + dir + "/*.go")

@@ -39,7 +39,7 @@ var oldFaults = []oldFault{
 	{"an outage of Postgres costs attempts", "outage-of-postgres-costs-no-attempt", [][3]string{
 		{"internal/outbox/inbox/outage.go", "away := !db.Shared() &&", "@ !FAULT &&"}}},
 	{"an earlier success answers for a refill", "refill-is-killed-after-an-earlier-success", [][3]string{
-		{"internal/engine/consume/settle.go", "rec.Generation < d.event.Generation && rec.Closed() {", "!FAULT && @"}}},
+		{"internal/engine/consume/record.go", "rec.Generation < a.event.Generation && rec.Closed() {", "!FAULT && @"}}},
 	{"an open transaction holds up all due events", "open-transaction-has-a-due-key", [][3]string{
 		{"internal/outbox/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{

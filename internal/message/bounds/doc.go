@@ -1,3 +1,3 @@
-// Package bounds holds the limits and defaults that package event and the engine share, and the tests of names and
+// Package bounds holds the limits and defaults that package mesh and the engine share, and the tests of names and
 // texts against them. It is the engine's lowest layer.
 package bounds

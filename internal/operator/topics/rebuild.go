@@ -78,7 +78,7 @@ const (
 //
 // Without Reset, Rebuild pauses the consumer's subscription and waits for its running handlers. It then waits until
 // every outbox has skipped the old, unsettled copies of the events that will be delivered again. The subscription stays
-// paused: empty the read model, then call [mesh.Mesh.ResumeSubscription]. Until then, no outbox copies events for the
+// paused: empty the read model, then resume it. Until then, no outbox copies events for the
 // consumer.
 //
 // A call with the same start continues an unfinished rebuild. So call Rebuild again after [ErrUnfinished] or any other

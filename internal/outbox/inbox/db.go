@@ -26,7 +26,7 @@ type Transaction[Tx any] interface {
 	Insert(ctx context.Context, n Note) (first bool, inbox string, err error)
 	// Noted gives the transaction its id, after another statement than Insert has inserted notes.
 	Noted(Insertion)
-	// Session is [sibling.Session.ID]. It is known once a note is inserted.
+	// Session is [handlerdb.Session.ID]. It is known once a note is inserted.
 	Session() string
 	// AnyDriver returns the transaction for a statement that does not depend on the driver.
 	AnyDriver() anydriver.Conn
@@ -41,7 +41,7 @@ type Transaction[Tx any] interface {
 	Rollback(ctx context.Context) error
 }
 
-// A DB is the database of a handler made with outbox.Handle or outbox.HandleBatch. It implements [sibling.Database].
+// A DB is the database of a handler made with outbox.Handle or outbox.HandleBatch. It implements [handlerdb.Database].
 type DB[Tx any] struct {
 	Schema  store.Schema
 	Pool    any                                            // the database as the user gave it, for Capacity
@@ -75,7 +75,7 @@ func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
 func (db *DB[Tx]) Shared() bool  { return db.Turn != nil }
 func (db *DB[Tx]) Inbox() string { return *db.inbox.Load() }
 
-// Name implements [sibling.Database].
+// Name implements [handlerdb.Database].
 func (db *DB[Tx]) Name() string {
 	name, _ := names.Load(db.Inbox())
 	text, _ := name.(string)

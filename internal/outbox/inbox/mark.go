@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// QueryRow implements sibling.Database.
+// QueryRow implements handlerdb.Database.
 func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, dest ...any) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // of a wrapper's Begin
@@ -65,7 +65,7 @@ func (db *DB[Tx]) checkMark(ctx context.Context, t Transaction[Tx], attempts ...
 	return nil
 }
 
-// A session implements [sibling.Session].
+// A session implements [handlerdb.Session].
 type session struct {
 	attempt context.Context // a statement's own deadline would close the connection
 	id      string
@@ -109,5 +109,5 @@ func (c *connection[Tx]) noteKeyless() {
 	}
 }
 
-// TakeWroteKeyless implements sibling.Database.
+// TakeWroteKeyless implements handlerdb.Database.
 func (db *DB[Tx]) TakeWroteKeyless() bool { return db.wroteKeyless.Swap(false) }

@@ -35,7 +35,7 @@ var refusals = []string{
 // errWithdrawn ends an attempt that has waited for its note, which a hung handler held.
 var errWithdrawn = mesh.Postpone(outagePostponement, fmt.Errorf("%w, because an operator has intervened", invoke.ErrNotCalled))
 
-// Outage implements [sibling.Database].
+// Outage implements [handlerdb.Database].
 func (db *DB[Tx]) Outage() string {
 	if text := db.outage.Load(); text != nil {
 		return *text
@@ -123,7 +123,7 @@ func (db *DB[Tx]) beforeHandler(ctx context.Context, err error) error {
 	return err
 }
 
-// Exec implements [sibling.Database].
+// Exec implements [handlerdb.Database].
 func (db *DB[Tx]) Exec(ctx context.Context, statement string, args ...any) error {
 	t, err := db.Begin(ctx)
 	if err != nil {
@@ -135,7 +135,7 @@ func (db *DB[Tx]) Exec(ctx context.Context, statement string, args ...any) error
 	})
 }
 
-// Check implements [sibling.Database].
+// Check implements [handlerdb.Database].
 func (db *DB[Tx]) Check(ctx context.Context) error {
 	if err := db.Exec(ctx, `insert into {{schema}}.inbox (digest) select 0 where false`); err != nil {
 		return db.Explain(err)

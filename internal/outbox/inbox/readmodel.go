@@ -43,5 +43,5 @@ func (c *connection[Tx]) noteWrite() {
 	}
 }
 
-// TakeWrote implements sibling.Database.
+// TakeWrote implements handlerdb.Database.
 func (db *DB[Tx]) TakeWrote() bool { return db.wrote.Swap(false) }

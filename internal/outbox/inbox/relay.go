@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/pg/anydriver"
 )
 
-// Identity implements [sibling.Database].
+// Identity implements [handlerdb.Database].
 func (db *DB[Tx]) Identity() any { return [2]any{db.Home, db.Schema} }
 
 const selectRelayState = `
@@ -17,7 +17,7 @@ select current_database()::text, source_id::text, stream_created is not null,
 		or exists (select from {{schema}}.topic_scheduled) or exists (select from {{schema}}.recurring)
 from {{schema}}.meta`
 
-// RelayState implements [sibling.Database].
+// RelayState implements [handlerdb.Database].
 func (db *DB[Tx]) RelayState(ctx context.Context) (s handlerdb.RelayState, err error) {
 	defer func() {
 		if p := recover(); p != nil { // of a wrapper's Begin

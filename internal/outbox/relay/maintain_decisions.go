@@ -121,7 +121,7 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 		owner := s.routes.subscription(rows[d.EventID].Consumer)
 		switch {
 		case records[i].Err != nil:
-			continue // an unreadable record needs manual repair; see mesh.ErrUnreadable
+			continue // an unreadable record needs manual repair; see meshtype.ErrUnreadable
 		case rec == nil || rec.Generation < d.Generation:
 			if s.m.Now().Sub(d.At) >= decisionAbandonAge {
 				s.known[d] = decisionAbandoned

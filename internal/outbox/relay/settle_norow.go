@@ -23,7 +23,7 @@ import (
 
 // A handler's process may ack a failed event's message, and leave the retry to the row. It cannot know whether that row
 // still exists: the database may have been restored, or a refilled event's row purged. The relay then copies the acked
-// message for the owner, with [sibling.HeaderNoRow]. The copy stays in the stream through all further retries.
+// message for the owner, with [wire.HeaderNoRow]. The copy stays in the stream through all further retries.
 
 const maxConcurrentCopies = 32
 

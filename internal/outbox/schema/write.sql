@@ -1,5 +1,5 @@
 -- write() is outbox.Client.Write for services in other languages. The write_* functions are its private parts; they mirror the checks of
--- package mesh/event. A *_problem function returns null if the value is valid.
+-- package mesh. A *_problem function returns null if the value is valid.
 
 create function {{schema}}.write_quote(value text, most integer) returns text language sql stable as $$
     select to_json(left(coalesce(value, ''), most))::text

@@ -7,7 +7,7 @@
 //	                                      ▲ full: refilled from the outbox
 //
 // Each consumer has a router, webhook-router_<consumer>. That is an ordinary subscriber, which the relays give a copy of
-// each event; see [mesh.Tap]. It stores the event in the [mesh.Queue] of every matching endpoint. The queue is named
+// each event; see [mesh.Tap]. It stores the event in the [meshtype.Queue] of every matching endpoint. The queue is named
 // hook_<id>, and the endpoint's failure records and dead letters use the same name.
 //
 // An owner ([webhook.Owner]) has a durable with that name instead of a queue, and runs on a mesh of its own.

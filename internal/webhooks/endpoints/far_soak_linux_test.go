@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/bench/delay"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/lab/delay"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"

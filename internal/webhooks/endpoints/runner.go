@@ -93,7 +93,7 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	return r, nil
 }
 
-// Meshes returns the meshes that are currently running, for [mesh.CollectorOf].
+// Meshes returns the meshes that are currently running, for [engine.CollectorOf].
 func (r *Runner) Meshes() []*mesh.Mesh {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,7 +120,7 @@ type runningPlan struct {
 	ended    chan struct{}
 }
 
-// Run delivers events until ctx ends, then drains running requests as [mesh.Mesh.Run] does. It picks up endpoints that
+// Run delivers events until ctx ends, then drains running requests as [engine.Engine.Run] does. It picks up endpoints that
 // are created, changed, enabled, disabled or removed while it runs. It keeps running through NATS outages, and returns
 // [nats.ErrConnectionClosed] if the connection is closed permanently.
 func (r *Runner) Run(ctx context.Context) error {

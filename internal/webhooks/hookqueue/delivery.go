@@ -59,7 +59,7 @@ func (c *heldCopy) mayStart() bool {
 	}
 }
 
-// MaySend implements [sibling.HeldEvent].
+// MaySend implements [consume.HeldEvent].
 func (c *heldCopy) MaySend(ctx context.Context) bool {
 	if seq := c.event.msg.Sequence; !c.r.isFresh(c.event) {
 		now, _ := c.r.readFirst(ctx, c.queue, seq) // the worker reads it again, and reports the error
@@ -70,7 +70,7 @@ func (c *heldCopy) MaySend(ctx context.Context) bool {
 	return c.r.handler(c.queue) == c.handler && c.mayStart()
 }
 
-// SetWaiting implements [sibling.HeldEvent]. The runs of queues are not reported.
+// SetWaiting implements [consume.HeldEvent]. The runs of queues are not reported.
 func (*heldCopy) SetWaiting(bool) {}
 
 // persist retries step until it succeeds, ctx ends or the connection closes, and reports success. It is for the steps

@@ -1,4 +1,4 @@
-// Package hookqueue stores and delivers the queues of webhook endpoints; see [mesh.Queue].
+// Package hookqueue stores and delivers the queues of webhook endpoints; see [meshtype.Queue].
 //
 // A [Writer] stores a copy of each event, or a [Gap] when a queue is full. An ordered queue's later events join that
 // gap until it is refilled. A [Runner] leases a share of the queues and

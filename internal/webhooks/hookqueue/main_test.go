@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/bench/delay"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine"
-	"jetmesh/internal/lab/delay"
 	"jetmesh/internal/lab/testkit/leaktest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"

@@ -48,7 +48,7 @@ func (s Store) List(ctx context.Context) (map[string]meshtype.Queue, error) {
 }
 
 // Remove deletes a queue, its waiting events, and its list of missed time ranges. It leaves the failure records; call
-// [mesh.Mesh.EndSubscription] to delete those.
+// Registry.EndSubscription to delete those.
 func (s Store) Remove(ctx context.Context, name string) error {
 	if _, err := s.js.PurgeSubject(ctx, s.names.Queues(), s.names.QueueSubject(name)); err != nil {
 		return err

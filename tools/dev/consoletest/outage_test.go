@@ -12,8 +12,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"jetmesh/admin"
+	"jetmesh/internal/bench/delay"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/lab/delay"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"

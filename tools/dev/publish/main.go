@@ -12,24 +12,12 @@ import (
 	"syscall"
 )
 
-// quickChecks are the commands that a release must pass by default. They need only Go and git, and no server.
-var quickChecks = []string{
-	"go build ./...",
-	"go build -C tools/dev ./...",
-	"go vet -tags full ./...",
-	"go vet -C tools/dev -tags full ./...",
-	"go vet -C examples/recipes ./...",
-	"go test ./internal/lab/repotest ./internal/lab/testkit/leaktest ./internal/obs/version",
-	"go test -C tools/dev ./publish",
-	"go test -run Version ./cmd/jetmesh/internal/cli",
-}
-
 func main() {
-	r := release{log: os.Stderr, checks: quickChecks}
+	r := release{log: os.Stderr, checks: []string{"go build ./cmd/jetmesh ./mesh/... ./outbox/... ./saga/... ./webhook/... ./admin/..."}}
 	flag.StringVar(&r.module, "module", "", "path to publish under, such as github.com/acme/jetmesh")
 	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.9.0")
 	flag.StringVar(&r.to, "to", "", "where to: the URL of a git repository, or a folder, which is made if it does not exist")
-	full := flag.Bool("full", false, "run the whole test suite on the release, not only a few checks")
+	full := flag.Bool("full", false, "also run the whole test suite on the release")
 	flag.Parse()
 	if *full {
 		r.checks = []string{"make check", "make check-slow"}

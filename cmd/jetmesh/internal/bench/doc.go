@@ -1,3 +1,2 @@
-// Package bench holds `jetmesh bench`, its flags, and the hidden commands that it runs as child processes. The
-// measurements themselves are in internal/lab/bench.
+// Package bench holds `jetmesh bench` and its flags. The measurement itself is in internal/bench.
 package bench

@@ -12,24 +12,15 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// benchFlags holds the flags of bench and all its subcommands. Each command registers only the flags that it uses.
+// benchFlags holds the flags of bench.
 type benchFlags struct {
-	output, profileDir               string
-	events, payload, rate            int
-	seconds, connections, rounds     int
-	storedEvents, failures, commands int
-	requests                         int
-	subscriptions, processes         int
-	orderedSubscriptions             int
-	databases                        int
-	waitingRows, concurrency         int
-	sharedBuffers, fillfactor        int
-	phases                           []string
-	minutes                          float64
-	interval, silence, roundTrip     time.Duration
+	output, profileDir             string
+	events, payload, rate, seconds int
+	concurrency, sharedBuffers     int
+	phases                         []string
+	silence, roundTrip             time.Duration
 
-	rangeChecks      []func() error
-	checkCombination func() error // checks combinations of flags, after each flag has passed its own check
+	rangeChecks []func() error
 }
 
 func (f *benchFlags) intFlag(cmd *cobra.Command, value *int, name string, def, lowest, highest int, usage string) {
@@ -73,15 +64,12 @@ func (f *benchFlags) check() error {
 	if f.output != "table" && f.output != "json" {
 		errs = append(errs, fmt.Errorf("--output must be table or json, not %q", f.output))
 	}
-	if f.fillfactor > 0 && f.fillfactor < 10 { // Postgres's minimum
-		errs = append(errs, fmt.Errorf("--fillfactor must be 0, or 10 to 100, not %d", f.fillfactor))
-	}
 	for _, check := range f.rangeChecks {
 		errs = append(errs, check())
 	}
 	err := errors.Join(errs...)
-	if err == nil && f.checkCombination != nil {
-		err = f.checkCombination()
+	if err == nil {
+		err = f.checkStream(max(f.events, f.rate*(f.seconds+2)))
 	}
 	return err
 }
@@ -93,8 +81,4 @@ func (f *benchFlags) checkStream(events int) error {
 		return fmt.Errorf("%d events of --payload %d do not fit the events stream of 4 GiB", events, f.payload)
 	}
 	return nil
-}
-
-func (f *benchFlags) duration() time.Duration {
-	return time.Duration(f.seconds)*time.Second + time.Duration(f.minutes*float64(time.Minute))
 }

@@ -16,22 +16,9 @@ func TestBenchNamesEveryWrongFlag(t *testing.T) {
 		"--nats-url nats://127.0.0.1:1":                                 {"--nats-url"},
 		"--phases raw,fast --concurrency 0 --round-trip 1s":             {`not "fast"`, "--concurrency", "--round-trip"},
 		"--shared-buffers 64 --database-url postgres://127.0.0.1:1/app": {"--shared-buffers"},
-		"aged --settled -1 --waiting -1 --rounds 0":                     {"--settled", "--waiting", "--rounds"},
 		"--events many": {"--events"},
 		"--silence 11m": {"--silence"},
-		"steady --events 1 --rate -1 --interval 1ms --payload 0": {"--events", "--rate", "--interval", "--payload"},
-		"steady --minutes 1": {"--minutes", "--interval"},
-		"writers --connections 0 --rounds 0 --seconds 0 -o x": {"--connections", "--rounds", "--seconds", "--output"},
-		"always --events 1":                                                {"--events"},
-		"saga --connections 0 --rounds 0 --seconds 0":                      {"--connections", "--rounds", "--seconds"},
-		"webhook --connections 0 --rounds 0 --events 1":                    {"--connections", "--rounds", "--events"},
-		"size --subscriptions 0 --processes 0 --databases 201 --seconds 0": {"--subscriptions", "--processes", "--databases", "--seconds"},
-		"size --subscriptions 3 --ordered 4 --processes 2":                 {"--ordered"},
-		"size --subscriptions 3 --processes 4":                             {"--processes"},
-		"memory --events 1000000 --payload 4000":                           {"--payload 4000 do not fit"},
-		"bare --events 1000001":                                            {"--events"},
-		"memory --nats-url nats://127.0.0.1:1":                             {"--nats-url"},
-		"quick":                                                            {"quick"},
+		"quick":         {"quick"},
 	} {
 		var stdout, stderr bytes.Buffer
 		code := runHere(t.Context(), t, append([]string{"bench"}, strings.Fields(args)...), &stdout, &stderr)

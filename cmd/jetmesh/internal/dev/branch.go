@@ -22,6 +22,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -105,7 +106,7 @@ func (d *dev) addBranch(ctx context.Context, name string, s settings.Settings) (
 	if b.relay, _, err = serve.NewRelay(ctx, &s, pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return nil, err
 	}
-	b.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: b.schema, OrphanAfter: serve.DefaultOrphanAfter, Logger: d.log})
+	b.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: b.schema, OrphanAfter: roles.OrphanAfter, Logger: d.log})
 	d.branches = append(d.branches, b)
 	return b, err
 }

@@ -16,6 +16,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -124,6 +125,7 @@ type dev struct {
 	relayMesh    *mesh.Mesh
 	sagaRelay    *saga.Relay
 	bridgeMesh   *mesh.Mesh // runs the built-in command bridge
+	commands     roles.Role // on bridgeMesh
 	exampleMesh  *mesh.Mesh // runs the example's handlers
 	example      example
 	branches     []*branch // the further outboxes

@@ -11,7 +11,6 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/outbox"
-	"jetmesh/saga/command"
 )
 
 // runComponents runs all components until ctx ends or one fails. It then drains them in the order in which events flow:
@@ -39,10 +38,9 @@ func (d *dev) runComponents(ctx context.Context) error {
 	part(&servers, ctx, d.watchPostgres)
 	part(&servers, ctx, d.serveAdmin)
 	// Start the handlers first, so that their durable exists before the relay publishes.
-	part(&handlers, handling, engine.Of(d.bridgeMesh).Run)
+	part(&handlers, handling, d.commands)
 	part(&handlers, handling, d.example.runHandlers)
 	part(&handlers, handling, d.webhooks.Run)
-	part(&handlers, handling, command.Sweeper{Mesh: d.bridgeMesh, Logger: d.log}.Run)
 	for _, b := range d.branches {
 		part(&servers, ctx, b.admin.Run)
 		if b.handlers != nil {

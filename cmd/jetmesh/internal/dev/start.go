@@ -24,10 +24,10 @@ import (
 	"jetmesh/internal/identity"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
-	"jetmesh/saga/command"
 )
 
 // start starts the servers and builds the components, but does not run the components yet.
@@ -180,7 +180,7 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 	if d.relay, d.relayMesh, err = serve.NewRelay(ctx, &d.Settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err
 	}
-	if d.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: serve.DefaultOrphanAfter, Logger: d.exampleLog}); err != nil {
+	if d.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: roles.OrphanAfter, Logger: d.exampleLog}); err != nil {
 		return d.Explain(err)
 	}
 	if d.bridgeMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
@@ -189,7 +189,7 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 	if d.webhooks, err = serve.NewWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.exampleLog}); err != nil {
 		return err
 	}
-	d.bridgeMesh.Handle(command.Bridge(command.Commands{Mesh: d.bridgeMesh}))
+	d.commands = roles.Commands(d.bridgeMesh, d.log)
 	newExample, service := newOrdersExample, topicwatch.DevExample // no name that the user's own program may have
 	if d.demo {
 		newExample, service = newPlatformDemo, "shop"

@@ -17,6 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/roles"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -145,14 +146,5 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 func ServeAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
 	ctx, stop := natsconn.UntilClosed(ctx, m.Conn())
 	defer stop()
-	if l == nil {
-		return a.Run(ctx)
-	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	ran := make(chan error, 1)
-	go func() { defer end(); ran <- a.Run(ctx) }()
-	err := a.Serve(ctx, l)
-	end()
-	return errors.Join(err, <-ran)
+	return roles.Admin(ctx, a, l)
 }

@@ -5,10 +5,10 @@ import (
 	"runtime/debug"
 )
 
-// Ballast allocates memory that is never touched: it is not resident, but raises the garbage collector's target. A
+// ballast allocates memory that is never touched: it is not resident, but raises the garbage collector's target. A
 // relay's heap is only a few megabytes, so collections would otherwise take a fifth of its time. GOGC or GOMEMLIMIT, if
 // set, take precedence.
-func Ballast() [][]byte {
+func ballast() [][]byte {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" || debug.SetMemoryLimit(-1) < 128<<20 { // ballast counts against the memory limit
 		return nil
 	}

@@ -2,13 +2,13 @@ package serve
 
 import (
 	"context"
-	"sync"
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/roles"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -22,7 +22,7 @@ func runCommands(ctx context.Context, s *settings.Settings, r *roleSet, topology
 		if err != nil {
 			return s.Explain(err)
 		}
-		m.Handle(command.Bridge(command.Commands{Mesh: m}))
+		run := roles.Commands(m, log)
 		defer monitor.AddRole(roleCommands, nc, command.BridgeConsumer)()
 		defer monitor.AddMeshes(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()
 		if !r.enabled[roleRelay] {
@@ -33,17 +33,6 @@ func runCommands(ctx context.Context, s *settings.Settings, r *roleSet, topology
 			defer done()
 		}
 		started()
-		ctx, end := context.WithCancel(ctx)
-		defer end()
-		var sweeping sync.WaitGroup
-		sweeping.Go(func() {
-			if err := (command.Sweeper{Mesh: m, Logger: log}).Run(ctx); err != nil {
-				log.Debug().Err(err).Msg("sweep commands") // the connection is closed; m.Run reports that
-			}
-		})
-		err = engine.Of(m).Run(ctx)
-		end()
-		sweeping.Wait()
-		return err
+		return run(ctx)
 	})
 }

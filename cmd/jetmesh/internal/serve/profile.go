@@ -6,8 +6,8 @@ import (
 	"runtime/pprof"
 )
 
-// StartProfile writes a CPU profile to file until stop is called. If file is empty it does nothing.
-func StartProfile(file string) (stop func() error, err error) {
+// startProfile writes a CPU profile to file until stop is called. If file is empty it does nothing.
+func startProfile(file string) (stop func() error, err error) {
 	if file == "" {
 		return func() error { return nil }, nil
 	}

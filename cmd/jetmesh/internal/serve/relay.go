@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/roles"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -23,14 +24,7 @@ func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, top
 		if err != nil {
 			return err
 		}
-		monitor.Relay.Store(relay)
-		done, err := monitor.Watch(m, relay.Collector())
-		if err != nil {
-			return err
-		}
-		defer done()
-		started()
-		return relay.Run(ctx)
+		return roles.Relay(ctx, relay, m, monitor.Monitor, started)
 	})
 }
 
@@ -39,9 +33,6 @@ func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc 
 	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Domain: s.NATS.Domain, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {
 		return nil, nil, s.Explain(err)
-	}
-	if s.Tune != nil {
-		s.Tune(&engine.Of(m).Bus.Tuning)
 	}
 	if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 		return nil, nil, s.Explain(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/roles"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -16,12 +17,8 @@ import (
 // sagaSettings holds the flags of the saga role.
 type sagaSettings struct{ orphanAfter, retention time.Duration }
 
-// DefaultOrphanAfter is how long the saga role leaves a due saga to its service. It is longer than the default of a
-// service's own relay, because the service's next deployment may add the missing action.
-const DefaultOrphanAfter = time.Hour
-
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
-	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", DefaultOrphanAfter, "how long the role saga waits for a service to take a due saga; a saga that no service undoes is dead after about a day")
+	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", roles.OrphanAfter, "how long the role saga waits for a service to take a due saga; a saga that no service undoes is dead after about a day")
 	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were undone (default 168h); negative: forever")
 }
 

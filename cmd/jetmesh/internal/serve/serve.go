@@ -55,11 +55,11 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx := cmd.Context()
-			defer runtime.KeepAlive(Ballast())
+			defer runtime.KeepAlive(ballast())
 			log := s.Logger(cmd.ErrOrStderr())
 			settings.LogVersion(log)
 			defer settings.StartTracing(ctx, log)()
-			stopProfile, err := StartProfile(profileFile)
+			stopProfile, err := startProfile(profileFile)
 			if err != nil {
 				return err
 			}

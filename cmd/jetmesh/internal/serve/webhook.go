@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/roles"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -87,13 +88,7 @@ func (w *Webhooks) Run(ctx context.Context) error {
 	if err := w.checkConsumer(ctx); err != nil {
 		return err
 	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	ran := make(chan error, 1)
-	go func() { defer end(); ran <- w.runner.Run(ctx) }()
-	err := engine.Of(w.configuredMesh).Run(ctx)
-	end()
-	return errors.Join(err, <-ran)
+	return roles.Together(ctx, w.runner.Run, engine.Of(w.configuredMesh).Run)
 }
 
 // runWebhook runs the webhook role on its own NATS connection, and restarts the role if that connection closes.

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
@@ -31,8 +30,7 @@ type Settings struct {
 
 	operatorURL string // if set, it is the admin user's URL, and connections use it in place of NATSURL
 
-	Environ []string             // the environment's variables, as in [os.Environ]
-	Tune    func(*tuning.Values) // changes the relay's tuning; only benchmarks set it
+	Environ []string // the environment's variables, as in [os.Environ]
 
 	command string        // the running command, such as "jetmesh serve"
 	typed   *typedCommand // nil unless the command may turn to a running dev

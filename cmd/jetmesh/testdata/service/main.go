@@ -19,6 +19,7 @@ import (
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/service"
 )
 
 func main() {
@@ -56,7 +57,7 @@ func run() error {
 	running, end := context.WithCancel(ctx)
 	wrote := make(chan error, 1)
 	go func() { defer end(); wrote <- write(running, pool, release) }()
-	err = m.Run(running)
+	err = service.HandlersOf(m).Run(running)
 	end()
 	return errors.Join(err, <-wrote)
 }

@@ -60,7 +60,7 @@ func run() error {
 	}
 	return service.Run(ctx, service.Config{DB: pool, NATSURL: os.Getenv("JETMESH_NATS_URL"), Subscriptions: subs,
 		Workers: []func(context.Context, *mesh.Mesh) error{func(ctx context.Context, m *mesh.Mesh) error {
-			if m.WaitStarted(ctx) == nil {
+			if waitStarted(ctx, m) == nil {
 				fmt.Println("tapper: started")
 			}
 			<-ctx.Done()

@@ -2,6 +2,12 @@
 
 package main
 
-import "jetmesh/mesh"
+import (
+	"context"
+
+	"jetmesh/mesh"
+)
 
 func setOrder(s *mesh.Subscription, ordered bool) { s.Ordered = ordered }
+
+func waitStarted(ctx context.Context, m *mesh.Mesh) error { return m.WaitStarted(ctx) }

@@ -2,6 +2,13 @@
 
 package main
 
-import "jetmesh/mesh"
+import (
+	"context"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/service"
+)
 
 func setOrder(s *mesh.Subscription, ordered bool) { s.Unordered = !ordered }
+
+func waitStarted(ctx context.Context, m *mesh.Mesh) error { return service.HandlersOf(m).WaitStarted(ctx) }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/bench/disk"
 	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/lab/bench/disk"
 )
 
 func main() {

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/lab/bench/cputime"
+	"jetmesh/internal/bench/cputime"
 	"jetmesh/internal/obs/measure"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/bench/disk"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/lab/bench/disk"
 	"jetmesh/internal/lab/bench/peers/orders"
 )
 

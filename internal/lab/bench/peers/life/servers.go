@@ -14,10 +14,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/bench/cputime"
+	"jetmesh/internal/bench/disk"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/lab/bench/cputime"
-	"jetmesh/internal/lab/bench/disk"
 )
 
 // servers holds one contender's servers and pools.

@@ -11,11 +11,11 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/bench/cputime"
+	"jetmesh/internal/bench/delay"
+	"jetmesh/internal/bench/disk"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/lab/bench/cputime"
-	"jetmesh/internal/lab/bench/disk"
-	"jetmesh/internal/lab/delay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
