@@ -113,7 +113,6 @@ var flagSets = []struct{ title, model, flags string }{
 	{"Flags for webhook endpoints", "webhooks create", "all-tenants batch ca-file client-cert-file client-key-file concurrency content-type disable-after header match max-attempts method name " +
 		"oauth-audience oauth-client-id oauth-scope oauth-secret-file oauth-token-url rate request-timeout retry-client-errors signature-scheme signing success-status-max success-status-min tenant topic transform type url"},
 	{"Flags for notification rules", "rules create", "dedupe-window disabled name pagerduty-key-file secret-file source subscriber to type"},
-	{"Flags for benchmarks", "bench bare", "fillfactor payload profiles round-trip shared-buffers"},
 }
 
 // sharedFlags maps the row of a shared flag to the title of its set.
