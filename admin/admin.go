@@ -21,7 +21,6 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/peers"
-	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/server"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/internal/trace"
@@ -206,7 +205,7 @@ func (a *Admin) Run(ctx context.Context) error {
 }
 
 func (a *Admin) watchDeaths(ctx context.Context) error {
-	return sagadeaths.NewWatcher(a.deps, a.log).Run(ctx, a.snapshots)
+	return snapshot.NewDeathWatcher(a.deps, a.log).Run(ctx, a.snapshots)
 }
 
 // Serve handles requests on a listener until ctx ends, and then lets the requests in progress finish within their

@@ -9,13 +9,14 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func TestCountsIncludeGroupsBeyondTheLists(t *testing.T) {
 	t.Parallel()
-	const n = outbox.GroupsMost + 30
+	const n = operator.GroupsMost + 30
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
@@ -38,7 +39,7 @@ func TestCountsIncludeGroupsBeyondTheLists(t *testing.T) {
 	if c := o.Causes[0]; o.Verdict != "1 problem needs attention." || c.Count != n || c.Exhausted != n || c.Fingerprint != "" || c.Command != "events ls --status failing --subscriber mail --type "+c.EventType {
 		t.Errorf("got %q and %+v; want one problem with all %d events", o.Verdict, c, n)
 	}
-	if sum := o.Causes[0].OfType; len(o.Causes) != 1 || sum.Exhausted != n || sum.Groups <= outbox.GroupsMost || o.Counts.Outbox.Exhausted != n {
+	if sum := o.Causes[0].OfType; len(o.Causes) != 1 || sum.Exhausted != n || sum.Groups <= operator.GroupsMost || o.Counts.Outbox.Exhausted != n {
 		t.Errorf("%d causes, of the type %+v, of the outbox %+v", len(o.Causes), sum, o.Counts.Outbox)
 	}
 	if sub := as[client.Subscription](s, s.token, "GET", "/subscriptions/mail", "", 200); sub.Counts.Exhausted != n {

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -40,7 +41,7 @@ func TestParameterOutboxFiltersDeadLetters(t *testing.T) {
 	shop := servers[0]
 	for _, letter := range exhaustOneEach(t, servers...) {
 		name := "billing"
-		if _, _, err := outbox.DefaultSchema.Get(t.Context(), shop.env.Pool, letter.EventId); err == nil {
+		if _, _, err := operator.DefaultSchema.Get(t.Context(), shop.env.Pool, letter.EventId); err == nil {
 			name = "shop"
 		}
 		for _, query := range []string{"?outbox=" + name, "?outbox=shop&source=" + name} {

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -35,10 +36,10 @@ func TestEraseSparesAnotherOutboxUntilItIsRetired(t *testing.T) {
 	stopRelay()
 	m := original.NewMesh()
 	must(m.JetStream().Publish(ctx, m.Names.AttemptSubject("partner"), fmt.Appendf(nil, `{"eventId":%q}`, row.ID)))
-	ids, err := outbox.DefaultSchema.Sources(ctx, original.Pool)
+	ids, err := operator.DefaultSchema.Sources(ctx, original.Pool)
 	must(nil, err)
 	clone := original.Copy()
-	must(outbox.DefaultSchema.Detach(ctx, clone.Pool))
+	must(operator.DefaultSchema.Detach(ctx, clone.Pool))
 
 	erase := func(when string, wantLeft uint64, wantOthers ...string) {
 		t.Helper()
@@ -93,7 +94,7 @@ func TestEraseOnACopySkipsNoEventOfItsOriginal(t *testing.T) {
 		}
 	}
 	erase("unadopted")
-	if _, err := outbox.DefaultSchema.AdoptCopy(ctx, clone.Pool); err != nil {
+	if _, err := operator.DefaultSchema.AdoptCopy(ctx, clone.Pool); err != nil {
 		t.Fatal(err)
 	}
 	erase("with its own source id")

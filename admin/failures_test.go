@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -104,7 +105,7 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	if r := s.ask("GET", base+"/failure-groups?eventType=order.made&eventType=order.later", ""); r.status != 422 || !r.names("eventType") {
 		t.Errorf("a parameter that takes one value is given two: %s", r)
 	}
-	if _, _, err := (outbox.DefaultSchema).FailureGroups(t.Context(), env.Pool, outbox.GroupFilter{Consumer: "\x00"}); !errors.As(err, new(*mesh.FieldError)) {
+	if _, _, err := operator.Schema((outbox.DefaultSchema)).FailureGroups(t.Context(), env.Pool, operator.GroupFilter{Consumer: "\x00"}); !errors.As(err, new(*mesh.FieldError)) {
 		t.Errorf("NUL in a consumer's name: got %v; want a FieldError", err)
 	}
 }

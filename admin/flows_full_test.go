@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/lab/testkit/flowshop"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -223,7 +224,7 @@ func TestFlowShowsItsDeadRequestAndRetryReplaysIt(t *testing.T) {
 	if d.WaitsFor != "consumer payments" || !strings.Contains(q.Error, "the bank is closed") {
 		t.Errorf("got %q and %+v; want the consumer and its error", d.WaitsFor, q)
 	}
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: s.admin.Service.Mesh}).Replace(t.Context(), q.EventId, outbox.Edit{Payload: []byte("{}")}, outbox.Action{}); !errors.As(err, new(*outbox.StateError)) {
+	if _, err := meshtest.Replace(t.Context(), operator.Operator{DB: env.Pool, Mesh: s.admin.Service.Mesh}, q.EventId, operator.Edit{Payload: []byte("{}")}, operator.Action{}); !errors.As(err, new(*operator.StateError)) {
 		t.Errorf("editing the request: got %v; want a refusal", err)
 	}
 	timer := answer[client.EventPage](t, s.ask("GET", base+"/scheduled-events?aggregateId="+id, "")).Items[0]

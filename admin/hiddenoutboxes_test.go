@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -41,7 +42,7 @@ func failCardEvent(t *testing.T, env *meshtest.Env) (source string) {
 	event.Payload = []byte(cardPayload)
 	event.Headers = map[string]string{"card": "topsecret"}
 	env.AwaitStatus(env.Write(event)[0].Row.ID, outbox.StatusFailed)
-	sources, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+	sources, err := operator.DefaultSchema.Sources(t.Context(), env.Pool)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,10 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
-	"jetmesh/admin/internal/sagadeaths"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -104,11 +105,11 @@ func TestIdleAdminServerAndSagaRelayAreQuiet(t *testing.T) {
 		}
 
 		// A quiet server must still restore a lost checkpoint, or it would not report the next death.
-		own, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+		own, err := operator.DefaultSchema.Sources(t.Context(), env.Pool)
 		check(err)
 		bucket, err := m.JetStream().KeyValue(t.Context(), m.Names.AdminBucket())
 		check(err)
-		key := sagadeaths.CheckpointKey + "." + own.Source
+		key := snapshot.DeathsKey + "." + own.Source
 		check(bucket.Delete(t.Context(), key))
 		time.Sleep(21 * time.Second)
 		_, err = bucket.Get(t.Context(), key)

@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -141,9 +142,9 @@ func TestDecisionEndsTheLongDelayOfARetry(t *testing.T) {
 		}))
 		skipped := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
 		replayed := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
-		operator := outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}
-		_, skipErr := operator.Skip(t.Context(), skipped.ID, outbox.Action{})
-		_, replayErr := operator.Replay(t.Context(), replayed.ID, outbox.Action{})
+		op := operator.Operator{DB: o.Pool, Mesh: o.NewMesh()}
+		_, skipErr := op.Skip(t.Context(), skipped.ID, operator.Action{})
+		_, replayErr := op.Replay(t.Context(), replayed.ID, operator.Action{})
 		if err := errors.Join(skipErr, replayErr); err != nil {
 			t.Fatal(err)
 		}
@@ -173,8 +174,8 @@ func TestReplayAfterADeployEndsTheLongDelayOfARetry(t *testing.T) {
 		if runs.Load() != 1 || row.RetryCount != 1 {
 			t.Fatalf("after the deploys: %d runs and %d failures, want one of each", runs.Load(), row.RetryCount)
 		}
-		operator := outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}
-		if _, err := operator.Replay(t.Context(), row.ID, outbox.Action{}); err != nil {
+		op := operator.Operator{DB: o.Pool, Mesh: o.NewMesh()}
+		if _, err := op.Replay(t.Context(), row.ID, operator.Action{}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute)

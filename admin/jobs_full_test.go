@@ -27,6 +27,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -144,7 +145,7 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	s := jobsService(t, env)
 	ids := failed(t, env, "orders", 6)
 	done, skipped, unknown := ids[0], ids[1], uuid.NewString()
-	if _, err := s.Operator.Dispatch(t.Context(), done, outbox.Action{}); err != nil {
+	if _, err := s.Operator.Dispatch(t.Context(), done, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	batch := eventBatch{Ids: append(slices.Clone(ids), unknown, "no-id", ids[5])}
@@ -165,7 +166,7 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	}
 	batch.DryRun = false
 	job := replayEvents(t, s, batch)
-	if _, err := s.Operator.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+	if _, err := s.Operator.Skip(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.Run("jobs", s.Jobs.Run)
@@ -345,7 +346,7 @@ func TestSetOfAJobIsFixedWhenItIsAskedFor(t *testing.T) {
 	chosen := failed(t, env, "orders", 5)
 	job := replayEvents(t, s, eventBatch{Filter: &client.EventFilter{Consumer: client.Values{"orders"}, Status: client.Values{"failed"}}})
 	later := failed(t, env, "orders", 3)
-	if _, err := s.Operator.Replay(t.Context(), chosen[0], outbox.Action{}); err != nil { // of the set, and by somebody else
+	if _, err := s.Operator.Replay(t.Context(), chosen[0], operator.Action{}); err != nil { // of the set, and by somebody else
 		t.Fatal(err)
 	}
 	env.AwaitStatus(chosen[0], outbox.StatusDispatched)

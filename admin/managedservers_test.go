@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -26,7 +27,7 @@ import (
 
 func (o *onCall) adopt() {
 	o.t.Helper()
-	op := outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}
+	op := operator.Operator{DB: o.Pool, Mesh: o.NewMesh()}
 	adoption, err := op.Adoption(o.t.Context())
 	if err == nil {
 		err = op.Adopt(o.t.Context(), adoption)

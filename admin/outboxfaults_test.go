@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -175,7 +176,7 @@ func TestNewOutboxIsListedOnceBeforeItsSourceIDIsAnnounced(t *testing.T) {
 		env.Relay(outbox.RelayConfig{})
 		meshtest.Await(t, "shop to see the relay", func() bool {
 			shop.admin.Peers().SampleRelays(t.Context())
-			ids, _ := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+			ids, _ := operator.DefaultSchema.Sources(t.Context(), env.Pool)
 			listed, _ = shop.admin.Peers().Find(t.Context(), ids.Source)
 			return listed.Relay == client.OutboxRelayActive
 		})

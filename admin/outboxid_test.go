@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/admin/internal/sagadeaths"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/lab/testkit/meshtest"
 )
 
@@ -22,8 +22,8 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	deathsOf := func(o *jobsOutbox) *sagadeaths.Watcher {
-		return sagadeaths.NewWatcher(o.Deps, o.Log)
+	deathsOf := func(o *jobsOutbox) *snapshot.DeathWatcher {
+		return snapshot.NewDeathWatcher(o.Deps, o.Log)
 	}
 	must(deathsOf(original).Poll(ctx))
 	id, err := original.Outbox.Read(ctx)
@@ -44,15 +44,15 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 
 	// Another outbox has reported its dead sagas up to a later time.
 	deaths, ahead := deathsOf(copied), time.Now().Add(time.Hour)
-	_, revision, err := deaths.Load(ctx, sagadeaths.CheckpointKey)
+	_, revision, err := deaths.Load(ctx, snapshot.DeathsKey)
 	must(err)
-	must(deaths.Store(ctx, sagadeaths.CheckpointKey, ahead, revision))
+	must(deaths.Store(ctx, snapshot.DeathsKey, ahead, revision))
 	meshtest.Await(t, "the adoption", func() bool {
 		a, err := copied.Operator.Adoption(ctx)
 		return err == nil && copied.Operator.Adopt(ctx, a) == nil
 	})
 	must(deaths.Poll(ctx))
-	must(deaths.Bucket.All(ctx, sagadeaths.CheckpointKey+".*", func(key string, data []byte, _ uint64) {
+	must(deaths.Bucket.All(ctx, snapshot.DeathsKey+".*", func(key string, data []byte, _ uint64) {
 		if at := new(time.Time); at.UnmarshalJSON(data) != nil || !at.Before(ahead) {
 			t.Errorf("%s skips the deaths up to %s", key, data)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -80,7 +81,7 @@ func TestOrderedSubscriberThatPostponesNeedsNobodyUntilEventsAreHeld(t *testing.
 			t.Errorf("the postponed event waits because: %+v", why)
 		}
 		for _, id := range ids[3:] { // or they would need a person after five minutes
-			if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}).Skip(t.Context(), id, outbox.Action{}); err != nil {
+			if _, err := (operator.Operator{DB: o.Pool, Mesh: o.NewMesh()}).Skip(t.Context(), id, operator.Action{}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -174,7 +175,7 @@ func TestEraseOfAHeldAggregateReleasesNoneOfItsEvents(t *testing.T) {
 	env.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
 	runStatements(t, env, `select mesh.publish('order.placed', 'order', 'O-1', n::text::jsonb) from generate_series(1, 20) n`)
 	meshtest.Await(t, "19 held copies", func() bool {
-		held, err := outbox.DefaultSchema.HeldAggregates(t.Context(), env.Pool, 1)
+		held, err := operator.DefaultSchema.HeldAggregates(t.Context(), env.Pool, 1)
 		return err == nil && len(held) == 1 && held[0].Events == 19
 	})
 	if report, err := eraser.Erase(t.Context(), "order", "O-1"); !errors.Is(err, admin.ErrUnfinished) || len(report.Unfinished) != 20 {

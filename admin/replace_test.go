@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -48,7 +49,7 @@ func TestReplaceEventAndTheConflictsItCauses(t *testing.T) {
 	if r.status != 201 || replacement.Replaces != id || replacement.TraceId != "trace-1" || strings.Contains(string(r.body), "41111111") {
 		t.Fatalf("got %v; want status 201, Replaces %v, TraceId \"trace-1\", a body without \"41111111\"", r, id)
 	}
-	if row, _, err := outbox.Get(t.Context(), env.Pool, replacement.Id); err != nil || string(row.Payload) != `{"amount":20.50, "card":4111111111111111111}` {
+	if row, _, err := operator.DefaultSchema.Get(t.Context(), env.Pool, replacement.Id); err != nil || string(row.Payload) != `{"amount":20.50, "card":4111111111111111111}` {
 		t.Errorf("stored %s: got %v; want Payload {\"amount\":20.50, \"card\":4111111111111111111}", row.Payload, err)
 	}
 	if d := answer[client.EventDetail](t, s.ask("GET", path, "")); d.Status != "skipped" || d.ReplacedBy != replacement.Id || d.DuplicateOf != "" {

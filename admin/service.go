@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
@@ -26,7 +27,7 @@ type Service struct {
 	DB          *pgxpool.Pool
 	Schema      outbox.Schema
 	Mesh        *mesh.Mesh
-	Operator    outbox.Operator
+	Operator    operator.Operator
 	Sagas       saga.Operator
 	Failures    *view.View
 	Commands    command.Commands
@@ -46,7 +47,7 @@ type Service struct {
 func newService(cfg Config, notifier *notify.Notifier, copies *backup.Backup) *Service {
 	s := &Service{
 		DB: cfg.DB, Schema: cfg.Schema, Mesh: cfg.Mesh,
-		Operator: outbox.Operator{DB: cfg.DB, Mesh: cfg.Mesh, Schema: cfg.Schema}, Sagas: saga.Operator{DB: cfg.DB, Schema: cfg.Schema},
+		Operator: operator.Operator{DB: cfg.DB, Mesh: cfg.Mesh, Schema: operator.Schema(cfg.Schema)}, Sagas: saga.Operator{DB: cfg.DB, Schema: cfg.Schema},
 		Failures: cfg.Notify.Failures, Commands: command.Commands{Mesh: cfg.Mesh, Retention: cfg.CommandRetention}, CommandView: cfg.Notify.Commands,
 		Audit: NewAudit(cfg.Mesh), Tokens: NewTokens(cfg.Mesh, cfg.Logger), Now: time.Now, Notifier: notifier, Backup: copies,
 		Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,

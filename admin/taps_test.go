@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -28,7 +29,7 @@ func awaitCopy(t *testing.T, env *meshtest.Env, id, consumer, status string) str
 	t.Helper()
 	copyID := tapCopy(id, consumer)
 	meshtest.Await(t, "the copy for "+consumer+" to be "+status, func() bool {
-		row, _, err := outbox.DefaultSchema.Get(t.Context(), env.Pool, copyID)
+		row, _, err := operator.DefaultSchema.Get(t.Context(), env.Pool, copyID)
 		return err == nil && row.Status == status
 	})
 	return copyID

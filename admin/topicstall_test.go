@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -51,9 +52,9 @@ func TestOverviewNamesTheLeaseHolderThatCopiesNothing(t *testing.T) {
 	s := serve(t, env)
 	_, stop := env.Relay(outbox.RelayConfig{})
 	s.awaitOwnRelay()
-	var state outbox.State
+	var state operator.State
 	meshtest.Await(t, "the relay's name", func() bool {
-		state, _ = outbox.DefaultSchema.State(t.Context(), env.Pool)
+		state, _ = operator.DefaultSchema.State(t.Context(), env.Pool)
 		return state.Lease.Holder != ""
 	})
 	stop()

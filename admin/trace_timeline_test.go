@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -46,7 +47,7 @@ func writeBySaga(t *testing.T, env *meshtest.Env, e mesh.Event) (event, by strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{AggregateID: e.AggregateID}, 1, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{AggregateID: e.AggregateID}, 1, "")
 	if err != nil || len(page.Items) != 1 {
 		t.Fatalf("got %+v, %v; want 1 Items", page, err)
 	}

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
@@ -258,7 +259,7 @@ func TestLossNamesAQuietOutboxUntilItIsForgotten(t *testing.T) {
 			c.await(t, 1, writeOrders(quiet, 1)...)
 			awaitCheckpoint(t, l.env, `json_array_length(document -> 'senders') = 1`)
 			stop()
-			own, err := outbox.DefaultSchema.Sources(ctx, quiet.Pool)
+			own, err := operator.DefaultSchema.Sources(ctx, quiet.Pool)
 			l.check(err)
 			named := func() bool {
 				gaps, _ := l.queues.Gaps(ctx)
@@ -359,7 +360,7 @@ func TestLostStoreGetsItsEndpointsAndTheirEventsBack(t *testing.T) {
 	l.check(err)
 	late.await(t, 1, ids[len(ids)-1])
 
-	own, err := outbox.DefaultSchema.Sources(ctx, unwatched.Pool)
+	own, err := operator.DefaultSchema.Sources(ctx, unwatched.Pool)
 	l.check(err)
 	meshtest.Await(t, "only the gap of the outbox without an admin server to stay", func() bool {
 		all, err := l.queues.Gaps(ctx)

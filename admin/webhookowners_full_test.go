@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -184,7 +185,7 @@ func TestReturningOwnerResumesWhereTheEndpointStopped(t *testing.T) {
 	e := o.create("", 201)
 	stop = runEndpoints(t, o.Env)
 	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
-	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), exhausted, outbox.Action{By: "ann"}); err != nil {
+	if _, err := (operator.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), exhausted, operator.Action{By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	o.AwaitStatus(exhausted, outbox.StatusDispatched)
@@ -209,7 +210,7 @@ func TestNewOwnerTakesOverFromAnEndpointByAMove(t *testing.T) {
 	e := o.create("", 201)
 	runEndpoints(t, o.Env)
 	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
-	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Move(t.Context(), mesh.Move{From: e.Subscription, To: "payments"}, outbox.MoveOptions{NoInbox: true}); err != nil {
+	if _, err := (operator.Operator{DB: o.Pool, Mesh: o.m}).Move(t.Context(), mesh.Move{From: e.Subscription, To: "payments"}, operator.MoveOptions{NoInbox: true}); err != nil {
 		t.Fatal(err)
 	}
 	o.remove(e)
@@ -238,7 +239,7 @@ func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	if d, _, err := engine.Of(o.m).Registry.Durable(t.Context(), o.m.Names.OwnerDurable(e.Subscription)); err != nil || !d.Ordered {
 		t.Fatalf("the endpoint's durable is %+v, error %v; want it to hold", d, err)
 	}
-	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), head, outbox.Action{By: "ann"}); err != nil {
+	if _, err := (operator.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), head, operator.Action{By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	o.AwaitStatus(held, outbox.StatusDispatched)

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/promtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
@@ -46,7 +47,7 @@ func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 		update mesh.meta set purged_written = jsonb_build_object('orders', now() - interval '150 min')`); err != nil {
 		t.Fatal(err)
 	}
-	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	state, err := operator.DefaultSchema.State(t.Context(), env.Pool)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +120,7 @@ func TestRefillEndsOnTheNewestEvent(t *testing.T) {
 	gap := hookqueue.Gap{Consumer: "orders", Since: time.Now()}
 	ids := writeOrders(env, 3)
 	meshtest.Await(t, "the events to be queued", func() bool { waiting, _ := queues.Waiting(t.Context(), "*"); return waiting[e.Subscription] == 3 })
-	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	state, err := operator.DefaultSchema.State(t.Context(), env.Pool)
 	gap.Source, gap.Until = state.Source, time.Now()
 	err = errors.Join(err, queues.Remove(t.Context(), e.Subscription), queues.AddGap(t.Context(), e.Subscription, gap))
 	_, err2 := s.admin.Service.EndpointStates.Enable(t.Context(), e.Subscription, endpoints.StateKey, "ann", "")
@@ -207,7 +208,7 @@ func TestRefillPassesNoEventThatAwaitsTheRouter(t *testing.T) {
 	gap := hookqueue.Gap{Consumer: "orders", Since: time.Now()}
 	ids := writeOrders(env, 1)
 	awaitCopies(1)
-	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	state, err := operator.DefaultSchema.State(t.Context(), env.Pool)
 	gap.Source, gap.Until = state.Source, time.Now()
 	if err := errors.Join(err, queues.AddGap(t.Context(), e.Subscription, gap)); err != nil {
 		t.Fatal(err)

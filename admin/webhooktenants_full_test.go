@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
@@ -228,7 +229,7 @@ func TestTenantGetsOnlyTypesThatAreNamedOrInTheCatalog(t *testing.T) {
 	if p := as[client.BatchPreview](s.server, token, "POST", prefixPath+"/replay", `{"from":"2020-01-01","dryRun":true}`, 200); p.Total != 1 {
 		t.Errorf("the tenant's resend would send %d events, want 1", p.Total)
 	}
-	if err := s.admin.Service.Operator.Redeliver(t.Context(), made.Subscription, internal, outbox.Action{By: "ann"}); err != nil { // it knows no filter
+	if err := s.admin.Service.Operator.Redeliver(t.Context(), made.Subscription, internal, operator.Action{By: "ann"}); err != nil { // it knows no filter
 		t.Fatal(err)
 	}
 	s.settle()

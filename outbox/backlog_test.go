@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -30,7 +31,7 @@ func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for statement, args := range outbox.BacklogStatements("mesh", 1) {
+		for statement, args := range operator.BacklogStatements("mesh", 1) {
 			err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 				if _, err := tx.Exec(t.Context(), `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)`); err != nil {
 					return err
@@ -51,7 +52,7 @@ func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 					scans++
 					rows, _ := node["Actual Rows"].(float64)
 					filtered, _ := node["Rows Removed by Filter"].(float64)
-					if kind := node["Node Type"]; kind != "Index Scan" && kind != "Index Only Scan" || rows+filtered > outbox.MaxBacklogScan {
+					if kind := node["Node Type"]; kind != "Index Scan" && kind != "Index Only Scan" || rows+filtered > operator.MaxBacklogScan {
 						t.Errorf("analyzed %v: %v reads %v rows in %s", analyzed, kind, rows+filtered, statement)
 					}
 				})
@@ -65,7 +66,7 @@ func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 			}
 		}
 	}
-	b, err := outbox.Schema("mesh").Backlog(t.Context(), env.Pool)
+	b, err := operator.Schema("mesh").Backlog(t.Context(), env.Pool)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,13 +92,13 @@ func walk(tree any, visit func(map[string]any)) {
 func TestBacklogOfAnEmptyOutbox(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	b, err := outbox.Schema("mesh").Backlog(t.Context(), env.Pool)
+	b, err := operator.Schema("mesh").Backlog(t.Context(), env.Pool)
 	if err != nil || b.Pending != 0 || b.Estimated || b.OldestPending != 0 || b.OldestUnsettled != 0 || b.Lease.Held() || b.Lease.Epoch != 0 {
 		t.Errorf("backlog %+v, %v; want an empty backlog and no lease", b, err)
 	}
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "a relay to hold the lease", func() bool {
-		b, err := outbox.Schema("mesh").Backlog(t.Context(), env.Pool)
+		b, err := operator.Schema("mesh").Backlog(t.Context(), env.Pool)
 		return err == nil && b.Lease.Held() && b.Lease.Epoch == 1 && b.Lease.Left <= fixture.LeaseTime
 	})
 }

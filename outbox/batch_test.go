@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/promtest"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -81,7 +82,7 @@ func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {
 		traces[row.ID] = row.TraceID
 	}
 	env.AwaitCount(outbox.StatusDispatched, 2)
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "leaf"}, 0, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Consumer: "leaf"}, 0, "")
 	if err != nil || len(page.Items) != 5 {
 		t.Fatalf("the handler wrote %d events (%v), want 5", len(page.Items), err)
 	}

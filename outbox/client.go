@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/advice"
@@ -131,3 +132,9 @@ func (c Client[Tx]) database() any {
 
 // advised lets a test kit that owns the database get the advice of a call.
 func (c Client[Tx]) advised(ctx context.Context) context.Context { return advice.On(ctx, c.database()) }
+
+// A Beginner begins transactions and runs statements. *pgxpool.Pool, *pgxpool.Conn, *pgx.Conn and pgx.Tx implement it.
+type Beginner interface {
+	Begin(ctx context.Context) (pgx.Tx, error)
+	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+}

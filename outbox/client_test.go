@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -287,7 +288,7 @@ func reschedules[Tx any](t *testing.T, env *meshtest.Env, box outbox.Client[Tx])
 		},
 	} {
 		err := box.InTx(t.Context(), change)
-		page, listErr := outbox.ListScheduled(t.Context(), env.Pool, outbox.ScheduledFilter{}, 0, "")
+		page, listErr := operator.DefaultSchema.ListScheduled(t.Context(), env.Pool, operator.ScheduledFilter{}, 0, "")
 		if err != nil || listErr != nil || len(page.Items) != want || want == 1 && !page.Items[0].NotBefore.Equal(later) {
 			t.Errorf("scheduled are %+v (%v, %v), want %d at %s", page.Items, err, listErr, want, later)
 		}

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
 )
 
 // A Core is the part of a [Client] on which sagas, flows and commands are built. A service needs none of it.
@@ -40,3 +42,14 @@ func (k Core[Tx]) Plain() Client[Tx] {
 
 // Advised lets a test kit that owns the client's database get the advice of a call.
 func (k Core[Tx]) Advised(ctx context.Context) context.Context { return k.c.advised(ctx) }
+
+// WriteEdited writes the event with which an operator replaces another. It keeps the headers that the mesh has added.
+func (k Core[Tx]) WriteEdited(ctx context.Context, tx Tx, e mesh.Event) (row store.Row, existed bool, err error) {
+	to := *outboxTarget
+	to.keepsOwnHeaders = true
+	written, err := k.c.writeTo(ctx, tx, &to, []mesh.Event{e})
+	if len(written) == 0 {
+		return row, false, err
+	}
+	return store.Row(written[0].Row), written[0].Existed, err
+}

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -37,10 +38,10 @@ func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 	if err := pool.QueryRow(t.Context(), `select array_agg(id::text) || 'no uuid'::text from mesh.outbox where seq <= 21`).Scan(&running); err != nil {
 		t.Fatal(err)
 	}
-	list := func(q outbox.Query) (ids []string) {
+	list := func(q operator.Query) (ids []string) {
 		t.Helper()
 		for cursor := ""; ; {
-			page, err := outbox.Find(t.Context(), pool, q, 7, cursor)
+			page, err := operator.DefaultSchema.Find(t.Context(), pool, q, 7, cursor)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -60,12 +61,12 @@ func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 			}
 		}
 	}
-	for i, q := range []outbox.Query{
+	for i, q := range []operator.Query{
 		{}, {Tenant: "t1"}, {Consumers: []string{"mail"}}, {Types: []string{"type.1"}, Tenant: "t2"}, {AggregateID: "O-3"},
 		{ErrorCodes: []string{"down"}, Tenant: "t1"}, {Statuses: []string{outbox.StatusPending}}, {Tenant: "t1", Unsearched: "sms"},
 	} {
 		q.Running = running
-		counts, err := outbox.DefaultSchema.CountStates(t.Context(), pool, q)
+		counts, err := operator.DefaultSchema.CountStates(t.Context(), pool, q)
 		if err != nil || len(counts.Capped) > 0 {
 			t.Fatalf("filter %d: got %+v, %v; want exact counts", i, counts, err)
 		}
@@ -87,7 +88,7 @@ func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 				t.Errorf("filter %d: %d are listed as %s; the counts are %v", i, got, state, byState)
 			}
 			selected := 0
-			err := outbox.Operator{DB: pool}.Select(t.Context(), outbox.OpSkip, q, func(outbox.Selected) error { selected++; return nil })
+			err := operator.Operator{DB: pool}.Select(t.Context(), operator.OpSkip, q, func(operator.Selected) error { selected++; return nil })
 			skippable := !slices.Contains([]string{eventstate.Scheduled, eventstate.Skipped, eventstate.Handled}, state)
 			if skippable != (err == nil) || skippable && selected != byState[state] {
 				t.Errorf("filter %d: a skip of %s events selects %d, %v; the counts are %v", i, state, selected, err, byState)
@@ -97,7 +98,7 @@ func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 }
 
 func TestFloodCapsOnlyItsOwnCount(t *testing.T) {
-	defer outbox.SetCountedRows(20)()
+	defer operator.SetCountedRows(20)()
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	_, err := pool.Exec(t.Context(), `
 		insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
@@ -106,8 +107,8 @@ func TestFloodCapsOnlyItsOwnCount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	counts, err := outbox.DefaultSchema.CountStates(t.Context(), pool, outbox.Query{States: []string{eventstate.Waiting}})
-	slices.SortFunc(counts.Counts, func(a, b outbox.StateCount) int { return b.Events - a.Events })
+	counts, err := operator.DefaultSchema.CountStates(t.Context(), pool, operator.Query{States: []string{eventstate.Waiting}})
+	slices.SortFunc(counts.Counts, func(a, b operator.StateCount) int { return b.Events - a.Events })
 	if got, want := fmt.Sprint(counts), "{[{flood waiting 20 0 1 20} {quiet waiting 3 0 101 103}] map[waiting:[flood]]}"; err != nil || got != want {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}

@@ -132,14 +132,14 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 	expression, payload := d.payload(e.Payload)
 	statement := s.SQL(strings.Replace(in.to.debounced, "{{payload}}", expression, 1))
 	args := []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey, payload, e.ContentType, in.headers[i],
-		e.TraceID, store.MaxRetriesColumn(&e), timeText(e.Time), by.Key, by.Quiet.Microseconds(), by.AtMost.Microseconds()}
+		e.TraceID, store.MaxRetriesColumn(&e), store.TimeText(e.Time), by.Key, by.Quiet.Microseconds(), by.AtMost.Microseconds()}
 	w := Written{Row: Row{Event: e}}
 	err := d.Query(ctx, statement, args, func(scan scanner) error {
 		w.Row.Status = StatusScheduled
-		return withHexTimes(scan)(&w.Row.ID, &w.Row.CreatedAt, &w.Row.NotBefore)
+		return store.WithHexTimes(scan)(&w.Row.ID, &w.Row.CreatedAt, &w.Row.NotBefore)
 	})
 	if err != nil {
-		return Written{}, fmt.Errorf("outbox: write a debounced event: %w", s.explainMissing(err))
+		return Written{}, fmt.Errorf("outbox: write a debounced event: %w", store.Schema(s).ExplainMissing(err))
 	}
 	if w.Row.Status == "" {
 		return Written{}, cmp.Or(s.checkFit(ctx, d, in), fmt.Errorf("outbox: a trigger or rule has dropped the debounced event %s", e.ID))
@@ -173,7 +173,7 @@ func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (c
 	}
 	c.headers.Fill(ctx, &e)
 	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key, tenant.Of(e.Headers)}
-	_, err = c.schema.queryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5, $6)`, args, func(scan scanner) error {
+	_, err = store.Schema(c.schema).QueryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5, $6)`, args, func(scan scanner) error {
 		return scan(&cancelled)
 	})
 	return cancelled, err

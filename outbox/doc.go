@@ -41,12 +41,11 @@
 //
 // # For operators
 //
-// A service needs none of these names. The admin API and the jetmesh command are built on them.
+// A service needs none of these names.
 //
 //   - [NewRelay] makes the [Relay] that sends committed events to NATS. `jetmesh serve` and package service run one.
-//   - [Get], [List], [Find] and [ListScheduled] read events. A [Schema] has the same methods for another schema, and
-//     those that count events and failures.
-//   - An [Operator] replays, skips, replaces and moves events.
+//   - [Get], [List] and [ListScheduled] read events. A [Schema] has the same methods for another schema.
+//   - An [Operator] replays and skips events, and pauses and moves subscribers. The admin API can do more.
 //
 // # The life of a row
 //
@@ -74,7 +73,7 @@
 //
 // An [Operator] also moves rows: a replay takes a failed or skipped row back to pending, and an unsettled row can be
 // marked skipped, failed or dispatched. A row leaves dispatched in only four cases: its compensation command was lost,
-// it failed after [Operator.Refill] sent it to its owner again, it was unowned and its consumer got an owner, or its
+// it failed after `jetmesh subs resend` sent it to its owner again, it was unowned and its consumer got an owner, or its
 // subscriber's database was restored. internal/eventstate/changes.go lists every allowed change, and who makes it.
 //
 // The row, not the stream, guarantees delivery: if NATS loses a message or its outcome, the relay sends the event
@@ -115,8 +114,8 @@
 //
 // # Metrics and traces
 //
-// [Relay.Collector] exports Prometheus metrics of the relay and the table; [Schema.Backlog] reads the table's figures
-// without a relay. [Client.Write] starts an OpenTelemetry span with the provider of the context's span, or else the global
+// [Relay.Collector] exports Prometheus metrics of the relay and the table.
+// [Client.Write] starts an OpenTelemetry span with the provider of the context's span, or else the global
 // provider. The row stores the trace context, so every send, attempt and replay of the event is a span below it.
 //
 // # Transaction pools

@@ -6,8 +6,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"strings"
-	"time"
 
 	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
@@ -65,7 +63,7 @@ func (d sqlTx) input(in *writeInput) (string, []any, error) {
 		e := &in.events[i]
 		rows[i] = jsonRow{
 			e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey, e.Payload, e.ContentType,
-			json.RawMessage(in.headers[i]), e.TraceID, store.MaxRetriesColumn(e), timeText(e.Time),
+			json.RawMessage(in.headers[i]), e.TraceID, store.MaxRetriesColumn(e), store.TimeText(e.Time),
 		}
 	}
 	data, err := json.Marshal(rows)
@@ -76,16 +74,4 @@ func (d sqlTx) input(in *writeInput) (string, []any, error) {
 	from rows from (json_to_recordset($2::json) as (id uuid, consumer text, event_type text, aggregate_type text, aggregate_id text, idempotency_key text, payload text,
 		content_type text, headers jsonb, trace_id text, max_retries int, occurred_at timestamptz)) with ordinality
 		as r (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at, ord)`, []any{string(data)}, nil
-}
-
-// timeText formats a time for Postgres, or returns nil for the zero time. Postgres has no year 0, so that becomes 1 BC.
-func timeText(t time.Time) *string {
-	if t.IsZero() {
-		return nil
-	}
-	text := t.UTC().Format("2006-01-02T15:04:05.000000Z")
-	if year, rest, _ := strings.Cut(text, "-"); year == "0000" {
-		text = "0001-" + rest + " BC"
-	}
-	return &text
 }

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -64,7 +65,7 @@ func awaitRow(db *pgxpool.Pool, id, status string) outbox.Row {
 
 func awaitFailed(db *pgxpool.Pool, n int64) {
 	for deadline := time.Now().Add(meshtest.Patience); ; time.Sleep(5 * time.Millisecond) {
-		_, exhausted, err := outbox.DefaultSchema.Failed(context.Background(), db)
+		_, exhausted, err := operator.DefaultSchema.Failed(context.Background(), db)
 		check(err)
 		if exhausted == n {
 			return

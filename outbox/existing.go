@@ -16,9 +16,9 @@ import (
 )
 
 // selectExisting finds events by key or by id. The lists are JSON, which every driver can send.
-var selectExisting = `select ` + hexColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
+var selectExisting = `select ` + store.HexColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
 	union all
-	select ` + hexColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
+	select ` + store.HexColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
 
 // findExisting reads the rows of the events that already existed. It needs its own statement: if the insert waited for
 // a concurrent writer, that writer's event is invisible to the insert's snapshot.
@@ -41,8 +41,8 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 	}
 	var found []Row
 	err := d.Query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
-		r, err := scanHexColumns(scan)
-		found = append(found, r)
+		r, err := store.ScanHexColumns(scan)
+		found = append(found, Row(r))
 		return err
 	})
 	if err != nil {
@@ -71,8 +71,8 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			}
 			return s.whyNotWritten(ctx, d, e)
 		}
-		if r.sharesPayload() {
-			if err := d.Query(ctx, s.SQL(selectSharedPayload), []any{r.ID}, r.scanSharedPayload); err != nil {
+		if store.Row(*r).SharesPayload() {
+			if err := d.Query(ctx, s.SQL(store.SelectSharedPayload), []any{r.ID}, (*store.Row)(r).ScanSharedPayload); err != nil {
 				return fmt.Errorf("outbox: read the payload of existing event %s: %w", r.ID, err)
 			}
 		}
@@ -113,7 +113,7 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 		return d.Query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
 	}
 	if err := run(beginSeqProbe); err != nil {
-		return fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
+		return fmt.Errorf("outbox: write events: %w", store.Schema(s).ExplainMissing(err))
 	}
 	met := run(insertSeqProbe)
 	if err := run(rollbackSeqProbe); err != nil {

@@ -17,6 +17,8 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -53,9 +55,9 @@ func TestErrorsAreGroupedAlikeInPostgresAndInGo(t *testing.T) {
 	}
 }
 
-func groupsOf(t *testing.T, env *meshtest.Env) []outbox.FailureGroup {
+func groupsOf(t *testing.T, env *meshtest.Env) []operator.FailureGroup {
 	t.Helper()
-	groups, more, err := outbox.DefaultSchema.FailureGroups(t.Context(), env.Pool, outbox.GroupFilter{})
+	groups, more, err := operator.DefaultSchema.FailureGroups(t.Context(), env.Pool, operator.GroupFilter{})
 	if err != nil || more {
 		t.Fatalf("more %v, error %v", more, err)
 	}
@@ -103,19 +105,19 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 		if (g.NextRetryAt == nil) != (g.Retryable == 0) || g.FirstSeenAt.IsZero() || g.LastSeenAt.Before(g.FirstSeenAt) {
 			t.Errorf("times of %+v; want NextRetryAt only if retryable, and FirstSeenAt <= LastSeenAt", g)
 		}
-		page, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Fingerprints: []string{g.Fingerprint}}, 200, "")
-		if err != nil || len(page.Items) != 10 || !slices.ContainsFunc(page.Items, func(r outbox.Row) bool { return r.ID == g.Sample && r.Type == g.EventType }) {
+		page, err := operator.DefaultSchema.Find(t.Context(), env.Pool, operator.Query{Fingerprints: []string{g.Fingerprint}}, 200, "")
+		if err != nil || len(page.Items) != 10 || !slices.ContainsFunc(page.Items, func(r store.Row) bool { return r.ID == g.Sample && r.Type == g.EventType }) {
 			t.Errorf("%d events have the fingerprint of %+v: %v", len(page.Items), g, err)
 		}
 	}
 
 	close(mended)
-	op := outbox.Operator{DB: env.Pool, Mesh: m}
-	if _, err := op.Skip(t.Context(), written[0].Row.ID, outbox.Action{}); err != nil {
+	op := operator.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Skip(t.Context(), written[0].Row.ID, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, w := range written[1:] {
-		if _, err := op.Replay(t.Context(), w.Row.ID, outbox.Action{}); err != nil {
+		if _, err := op.Replay(t.Context(), w.Row.ID, operator.Action{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -212,19 +214,19 @@ func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 	yes, no := true, false
 	failedFrom := time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
-		query outbox.Query
+		query operator.Query
 		where string
 	}{
-		"consumers":              {outbox.Query{Consumers: []string{"c1", "c3"}}, `consumer in ('c1', 'c3')`},
-		"types of two consumers": {outbox.Query{Consumers: []string{"c1", "c2", "c9"}, Types: []string{"t.1", "t.4"}}, `consumer in ('c1', 'c2') and event_type in ('t.1', 't.4')`},
-		"statuses":               {outbox.Query{Statuses: []string{"failed", "dispatched"}, AggregateTypes: []string{"a0", "a1"}}, `status in ('failed', 'dispatched') and aggregate_type in ('a0', 'a1')`},
-		"failed and skipped":     {outbox.Query{Statuses: []string{"failed", "skipped"}}, `status <> 'dispatched'`},
-		"error code":             {outbox.Query{ErrorCodes: []string{"e1", "e7"}}, `status <> 'dispatched' and error_code = 'e1'`},
-		"exhausted":              {outbox.Query{Exhausted: &yes, Types: []string{"t.0", "t.3"}}, `status = 'failed' and next_retry_at is null and event_type in ('t.0', 't.3')`},
-		"retried":                {outbox.Query{Exhausted: &no}, `status = 'failed' and next_retry_at is not null`},
-		"failed from":            {outbox.Query{FailedFrom: failedFrom, Consumers: []string{"c0", "c1"}}, `status <> 'dispatched' and updated_at >= '2030-01-02Z' and consumer in ('c0', 'c1')`},
-		"of an aggregate":        {outbox.Query{Statuses: []string{"failed"}, AggregateID: "A-3"}, `status = 'failed' and aggregate_id = 'A-3'`},
-		"nothing matches":        {outbox.Query{Statuses: []string{"dispatched"}, ErrorCodes: []string{"e1"}}, `false`},
+		"consumers":              {operator.Query{Consumers: []string{"c1", "c3"}}, `consumer in ('c1', 'c3')`},
+		"types of two consumers": {operator.Query{Consumers: []string{"c1", "c2", "c9"}, Types: []string{"t.1", "t.4"}}, `consumer in ('c1', 'c2') and event_type in ('t.1', 't.4')`},
+		"statuses":               {operator.Query{Statuses: []string{"failed", "dispatched"}, AggregateTypes: []string{"a0", "a1"}}, `status in ('failed', 'dispatched') and aggregate_type in ('a0', 'a1')`},
+		"failed and skipped":     {operator.Query{Statuses: []string{"failed", "skipped"}}, `status <> 'dispatched'`},
+		"error code":             {operator.Query{ErrorCodes: []string{"e1", "e7"}}, `status <> 'dispatched' and error_code = 'e1'`},
+		"exhausted":              {operator.Query{Exhausted: &yes, Types: []string{"t.0", "t.3"}}, `status = 'failed' and next_retry_at is null and event_type in ('t.0', 't.3')`},
+		"retried":                {operator.Query{Exhausted: &no}, `status = 'failed' and next_retry_at is not null`},
+		"failed from":            {operator.Query{FailedFrom: failedFrom, Consumers: []string{"c0", "c1"}}, `status <> 'dispatched' and updated_at >= '2030-01-02Z' and consumer in ('c0', 'c1')`},
+		"of an aggregate":        {operator.Query{Statuses: []string{"failed"}, AggregateID: "A-3"}, `status = 'failed' and aggregate_id = 'A-3'`},
+		"nothing matches":        {operator.Query{Statuses: []string{"dispatched"}, ErrorCodes: []string{"e1"}}, `false`},
 	} {
 		for _, latest := range []bool{false, true} {
 			order := "seq desc"
@@ -240,7 +242,7 @@ func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 			for _, limit := range []int{1, 7, 200} {
 				var got []string
 				for cursor, first := "", true; first || cursor != ""; first = false {
-					page, err := outbox.Find(t.Context(), env.Pool, c.query, limit, cursor)
+					page, err := operator.DefaultSchema.Find(t.Context(), env.Pool, c.query, limit, cursor)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -277,7 +279,7 @@ func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer pool.Close()
-		for _, q := range []outbox.Query{
+		for _, q := range []operator.Query{
 			{Statuses: []string{"failed"}, Exhausted: &yes, Fingerprints: []string{fingerprint}, ErrorCodes: []string{"e"}, FailedFrom: past, CreatedFrom: past, LatestFailed: true},
 			{Statuses: []string{"failed"}, AggregateID: meshtest.Event("orders").AggregateID, Consumers: []string{"orders", "bills"}},
 			{Statuses: []string{"failed", "dispatched"}, Consumers: []string{"orders", "bills"}, Types: []string{meshtest.Event("orders").Type}, CreatedFrom: past},
@@ -285,7 +287,7 @@ func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 		} {
 			found := 0
 			for cursor, first := "", true; first || cursor != ""; first = false {
-				page, err := outbox.Find(t.Context(), pool, q, 2, cursor)
+				page, err := operator.DefaultSchema.Find(t.Context(), pool, q, 2, cursor)
 				if err != nil {
 					t.Fatalf("%s: %v", mode, err)
 				}
@@ -296,7 +298,7 @@ func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 				t.Errorf("%s: %d events match %+v; want 5", mode, found, q)
 			}
 		}
-		groups, _, err := outbox.DefaultSchema.FailureGroups(t.Context(), pool, outbox.GroupFilter{Consumer: "orders"})
+		groups, _, err := operator.DefaultSchema.FailureGroups(t.Context(), pool, operator.GroupFilter{Consumer: "orders"})
 		if err != nil || len(groups) != 1 || groups[0].Total != 5 {
 			t.Errorf("%s: %+v, %v; want one group of 5 events", mode, groups, err)
 		}
@@ -307,24 +309,24 @@ func TestFindRefusesBadInputByName(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	env.Write(fixture.Events("orders", 3)...)
-	page, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Consumers: []string{"orders", "bills"}}, 1, "")
+	page, err := operator.DefaultSchema.Find(t.Context(), env.Pool, operator.Query{Consumers: []string{"orders", "bills"}}, 1, "")
 	if err != nil || page.NextCursor == "" {
 		t.Fatalf("page %+v, error %v; want a next cursor", page, err)
 	}
-	if next, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Consumers: []string{"bills", "orders"}}, 1, page.NextCursor); err != nil || len(next.Items) != 1 {
+	if next, err := operator.DefaultSchema.Find(t.Context(), env.Pool, operator.Query{Consumers: []string{"bills", "orders"}}, 1, page.NextCursor); err != nil || len(next.Items) != 1 {
 		t.Errorf("the same filter in another order: %+v, %v", next, err)
 	}
 	for field, c := range map[string]struct {
-		query  outbox.Query
+		query  operator.Query
 		cursor string
 	}{
-		"status":      {outbox.Query{Statuses: []string{"failed", "done"}}, ""},
-		"fingerprint": {outbox.Query{Fingerprints: []string{"0123456789abcdeF"}}, ""},
-		"errorCode":   {outbox.Query{ErrorCodes: make([]string, 101)}, ""},
-		"failedFrom":  {outbox.Query{FailedFrom: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, ""},
-		"cursor":      {outbox.Query{Consumers: []string{"orders", "bills"}, LatestFailed: true}, page.NextCursor},
+		"status":      {operator.Query{Statuses: []string{"failed", "done"}}, ""},
+		"fingerprint": {operator.Query{Fingerprints: []string{"0123456789abcdeF"}}, ""},
+		"errorCode":   {operator.Query{ErrorCodes: make([]string, 101)}, ""},
+		"failedFrom":  {operator.Query{FailedFrom: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}, ""},
+		"cursor":      {operator.Query{Consumers: []string{"orders", "bills"}, LatestFailed: true}, page.NextCursor},
 	} {
-		_, err := outbox.Find(t.Context(), env.Pool, c.query, 0, c.cursor)
+		_, err := operator.DefaultSchema.Find(t.Context(), env.Pool, c.query, 0, c.cursor)
 		if wrong := (*mesh.FieldError)(nil); !errors.As(err, &wrong) || wrong.Field != field {
 			t.Errorf("%s: %v; want a FieldError for that field", field, err)
 		}

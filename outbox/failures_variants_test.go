@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -85,27 +86,27 @@ func TestStoredAndNewFailuresHaveVariantsAndAreSearched(t *testing.T) {
 	if first, second := g.Variants()[0], g.Variants()[1]; first.Key != "503" || first.Total != 27 || first.Error != "Payout P_28: status 503" || first.Sample != g.Sample || second.Key != "440" || second.Total != 2 {
 		t.Errorf("group %+v; want variant 503 with 27 events and the group's sample, then 440 with 2", g)
 	}
-	finds := func(want int, q outbox.Query) {
+	finds := func(want int, q operator.Query) {
 		t.Helper()
-		if page, err := outbox.Find(t.Context(), env.Pool, q, 200, ""); err != nil || len(page.Items) != want {
+		if page, err := operator.DefaultSchema.Find(t.Context(), env.Pool, q, 200, ""); err != nil || len(page.Items) != want {
 			t.Errorf("%+v finds %d, want %d: %v", q, len(page.Items), want, err)
 		}
 	}
-	finds(29, outbox.Query{Variants: []string{"503", "440"}})
-	finds(11, outbox.Query{ErrorText: "payout p_1"})
-	finds(0, outbox.Query{ErrorText: "P%1"})
-	finds(0, outbox.Query{ErrorText: "payout", Unsearched: "payouts"})
-	if found, _, err := outbox.DefaultSchema.FailureGroups(t.Context(), env.Pool, outbox.GroupFilter{ErrorText: "STATUS 44"}); err != nil || len(found) != 1 || found[0].Total != 2 {
+	finds(29, operator.Query{Variants: []string{"503", "440"}})
+	finds(11, operator.Query{ErrorText: "payout p_1"})
+	finds(0, operator.Query{ErrorText: "P%1"})
+	finds(0, operator.Query{ErrorText: "payout", Unsearched: "payouts"})
+	if found, _, err := operator.DefaultSchema.FailureGroups(t.Context(), env.Pool, operator.GroupFilter{ErrorText: "STATUS 44"}); err != nil || len(found) != 1 || found[0].Total != 2 {
 		t.Errorf("searched groups %+v: %v; want one group of 2 events", found, err)
 	}
 
 	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'audit-on-payouts', 'payout.send', 'payout', '41', '{}', 'application/json', '')`)
 	fail(41, 41, "599")
-	finds(1, outbox.Query{ErrorText: "599", Unsearched: "payout"})
-	finds(0, outbox.Query{ErrorText: "599", Unsearched: "payouts"})
+	finds(1, operator.Query{ErrorText: "599", Unsearched: "payout"})
+	finds(0, operator.Query{ErrorText: "599", Unsearched: "payouts"})
 	exec(t, env, `delete from mesh.outbox where seq = 41`)
 
 	exec(t, env, `update mesh.outbox set error_message = null where seq = 1`)
-	finds(0, outbox.Query{ErrorText: "P_1:"})
+	finds(0, operator.Query{ErrorText: "P_1:"})
 }

@@ -60,5 +60,5 @@ func HandleBatch[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx conte
 }
 
 func (c Client[Tx]) inbox() *inbox.DB[Tx] {
-	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Home: c.database(), Begin: c.begin, Turn: c.turn, Explain: c.schema.explainMissing, Before: c.runBefore}
+	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Home: c.database(), Begin: c.begin, Turn: c.turn, Explain: store.Schema(c.schema).ExplainMissing, Before: c.runBefore}
 }

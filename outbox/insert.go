@@ -29,7 +29,7 @@ type insertTarget struct {
 }
 
 var outboxTarget = &insertTarget{
-	table: "outbox", notice: store.WrittenNotice, rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
+	table: "outbox", notice: store.WrittenNotice, rows: "{{schema}}.outbox", scheduledRows: store.ScheduledRows,
 	inserts: insertsInto(insertTables{Events: "outbox", Scheduled: "scheduled", HasConsumer: true}),
 	delivered: func(e *mesh.Event) (*mesh.Event, error) {
 		if e.Consumer == "" && e.Type != "" {
@@ -47,7 +47,7 @@ func (s Schema) withWake(to *insertTarget, statement string, wake bool) string {
 	condition := `and case when relay_asleep then set_config('jetmesh.wake', 'on', true) is not null else true end`
 	if wake {
 		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
-		then pg_notify('` + s.channel() + `', '` + to.notice + `') is not null else true end`
+		then pg_notify('` + store.Schema(s).Channel() + `', '` + to.notice + `') is not null else true end`
 	}
 	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
@@ -108,7 +108,7 @@ func (s Schema) insertFor(d driver, in *writeInput, notify bool) (statement stri
 			key = e.IdempotencyKey
 		}
 		return insertOneCacheKey{s, in.to, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
-			key, payload, e.ContentType, in.headers[0], e.TraceID, store.MaxRetriesColumn(e), timeText(e.Time)}, nil
+			key, payload, e.ContentType, in.headers[0], e.TraceID, store.MaxRetriesColumn(e), store.TimeText(e.Time)}, nil
 	}
 	input, args, err := d.input(in)
 	if err != nil {
@@ -120,7 +120,7 @@ func (s Schema) insertFor(d driver, in *writeInput, notify bool) (statement stri
 		times := make([]string, len(in.events))
 		for i, e := range in.events {
 			if isScheduled(e) {
-				times[i] = *timeText(e.NotBefore)
+				times[i] = *store.TimeText(e.NotBefore)
 			}
 		}
 		args = append(args, jsonText(times))
@@ -163,7 +163,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		return nil, fmt.Errorf("outbox: publish events: the role needs select on meta, and select and insert on topic_event and topic_scheduled: %w", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
+		return nil, fmt.Errorf("outbox: write events: %w", store.Schema(s).ExplainMissing(err))
 	}
 	return written, nil
 }

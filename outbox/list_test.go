@@ -12,6 +12,8 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -40,31 +42,31 @@ func TestListFiltersByEveryField(t *testing.T) {
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set created_at = timestamptz '2030-01-01' + seq * interval '1 hour'`); err != nil {
 		t.Fatal(err)
 	}
-	var rows []outbox.Row
+	var rows []store.Row
 	for _, w := range written {
 		row, _ := env.Row(w.Row.ID)
 		rows = append(rows, row)
 	}
 	from, to := rows[5].CreatedAt, rows[15].CreatedAt
 	for name, c := range map[string]struct {
-		filter  outbox.Filter
-		matches func(outbox.Row) bool
+		filter  operator.Filter
+		matches func(store.Row) bool
 	}{
-		"all":             {outbox.Filter{}, func(outbox.Row) bool { return true }},
-		"pending":         {outbox.Filter{Status: "pending"}, func(r outbox.Row) bool { return r.Status == "pending" }},
-		"dispatching":     {outbox.Filter{Status: "dispatching"}, func(r outbox.Row) bool { return r.Status == "dispatching" }},
-		"dispatched":      {outbox.Filter{Status: "dispatched"}, func(r outbox.Row) bool { return r.Status == "dispatched" }},
-		"failed":          {outbox.Filter{Status: "failed"}, func(r outbox.Row) bool { return r.Status == "failed" }},
-		"skipped":         {outbox.Filter{Status: "skipped"}, func(r outbox.Row) bool { return r.Status == "skipped" }},
-		"consumer":        {outbox.Filter{Consumer: "bills"}, func(r outbox.Row) bool { return r.Consumer == "bills" }},
-		"type":            {outbox.Filter{Type: "a.c"}, func(r outbox.Row) bool { return r.Type == "a.c" }},
-		"aggregate type":  {outbox.Filter{AggregateType: "user"}, func(r outbox.Row) bool { return r.AggregateType == "user" }},
-		"aggregate":       {outbox.Filter{AggregateID: "A-3"}, func(r outbox.Row) bool { return r.AggregateID == "A-3" }},
-		"key":             {outbox.Filter{IdempotencyKey: "k:7"}, func(r outbox.Row) bool { return r.IdempotencyKey == "k:7" }},
-		"trace":           {outbox.Filter{TraceID: "t-2"}, func(r outbox.Row) bool { return r.TraceID == "t-2" }},
-		"created":         {outbox.Filter{CreatedFrom: from, CreatedTo: to}, func(r outbox.Row) bool { return !r.CreatedAt.Before(from) && r.CreatedAt.Before(to) }},
-		"several":         {outbox.Filter{Status: "failed", Consumer: "orders"}, func(r outbox.Row) bool { return r.Status == "failed" && r.Consumer == "orders" }},
-		"nothing matches": {outbox.Filter{Consumer: "nobody"}, func(outbox.Row) bool { return false }},
+		"all":             {operator.Filter{}, func(store.Row) bool { return true }},
+		"pending":         {operator.Filter{Status: "pending"}, func(r store.Row) bool { return r.Status == "pending" }},
+		"dispatching":     {operator.Filter{Status: "dispatching"}, func(r store.Row) bool { return r.Status == "dispatching" }},
+		"dispatched":      {operator.Filter{Status: "dispatched"}, func(r store.Row) bool { return r.Status == "dispatched" }},
+		"failed":          {operator.Filter{Status: "failed"}, func(r store.Row) bool { return r.Status == "failed" }},
+		"skipped":         {operator.Filter{Status: "skipped"}, func(r store.Row) bool { return r.Status == "skipped" }},
+		"consumer":        {operator.Filter{Consumer: "bills"}, func(r store.Row) bool { return r.Consumer == "bills" }},
+		"type":            {operator.Filter{Type: "a.c"}, func(r store.Row) bool { return r.Type == "a.c" }},
+		"aggregate type":  {operator.Filter{AggregateType: "user"}, func(r store.Row) bool { return r.AggregateType == "user" }},
+		"aggregate":       {operator.Filter{AggregateID: "A-3"}, func(r store.Row) bool { return r.AggregateID == "A-3" }},
+		"key":             {operator.Filter{IdempotencyKey: "k:7"}, func(r store.Row) bool { return r.IdempotencyKey == "k:7" }},
+		"trace":           {operator.Filter{TraceID: "t-2"}, func(r store.Row) bool { return r.TraceID == "t-2" }},
+		"created":         {operator.Filter{CreatedFrom: from, CreatedTo: to}, func(r store.Row) bool { return !r.CreatedAt.Before(from) && r.CreatedAt.Before(to) }},
+		"several":         {operator.Filter{Status: "failed", Consumer: "orders"}, func(r store.Row) bool { return r.Status == "failed" && r.Consumer == "orders" }},
+		"nothing matches": {operator.Filter{Consumer: "nobody"}, func(store.Row) bool { return false }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var want []string
@@ -77,7 +79,7 @@ func TestListFiltersByEveryField(t *testing.T) {
 				var got []string
 				cursor := ""
 				for {
-					page, err := outbox.List(t.Context(), env.Pool, c.filter, limit, cursor)
+					page, err := operator.DefaultSchema.List(t.Context(), env.Pool, c.filter, limit, cursor)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -104,12 +106,12 @@ func TestPagesDoNotShiftWhenRowsAreWritten(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	old := env.Write(fixture.Events("orders", 4)...)
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{}, 2, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{}, 2, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	env.Write(fixture.Events("bills", 5)...)
-	next, err := outbox.List(t.Context(), env.Pool, outbox.Filter{}, 2, page.NextCursor)
+	next, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{}, 2, page.NextCursor)
 	if err != nil || len(next.Items) != 2 || next.Items[0].ID != old[1].Row.ID || next.NextCursor != "" {
 		t.Errorf("next page %+v, %v; want the last page, with 2 events, starting at the second old one", next, err)
 	}
@@ -119,34 +121,34 @@ func TestListRefusesBadInputByName(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	env.Write(fixture.Events("orders", 3)...)
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "orders"}, 1, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Consumer: "orders"}, 1, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	now := time.Now()
 	for name, c := range map[string]struct {
-		filter outbox.Filter
+		filter operator.Filter
 		limit  int
 		cursor string
 		field  string
 	}{
-		"status":                   {outbox.Filter{Status: "done"}, 0, "", "status"},
-		"limit too large":          {outbox.Filter{}, 201, "", "limit"},
-		"limit negative":           {outbox.Filter{}, -1, "", "limit"},
-		"cursor is garbage":        {outbox.Filter{}, 0, "%%%", "cursor"},
-		"cursor is no JSON":        {outbox.Filter{}, 0, "YWJj", "cursor"},
-		"cursor of another filter": {outbox.Filter{Consumer: "bills"}, 0, page.NextCursor, "cursor"},
-		"NUL":                      {outbox.Filter{AggregateID: "a\x00"}, 0, "", "aggregateId"},
-		"broken UTF-8":             {outbox.Filter{TraceID: "\xff"}, 0, "", "traceId"},
-		"empty period":             {outbox.Filter{CreatedFrom: now, CreatedTo: now}, 0, "", "createdFrom"},
+		"status":                   {operator.Filter{Status: "done"}, 0, "", "status"},
+		"limit too large":          {operator.Filter{}, 201, "", "limit"},
+		"limit negative":           {operator.Filter{}, -1, "", "limit"},
+		"cursor is garbage":        {operator.Filter{}, 0, "%%%", "cursor"},
+		"cursor is no JSON":        {operator.Filter{}, 0, "YWJj", "cursor"},
+		"cursor of another filter": {operator.Filter{Consumer: "bills"}, 0, page.NextCursor, "cursor"},
+		"NUL":                      {operator.Filter{AggregateID: "a\x00"}, 0, "", "aggregateId"},
+		"broken UTF-8":             {operator.Filter{TraceID: "\xff"}, 0, "", "traceId"},
+		"empty period":             {operator.Filter{CreatedFrom: now, CreatedTo: now}, 0, "", "createdFrom"},
 	} {
-		_, err := outbox.List(t.Context(), env.Pool, c.filter, c.limit, c.cursor)
+		_, err := operator.DefaultSchema.List(t.Context(), env.Pool, c.filter, c.limit, c.cursor)
 		var field *mesh.FieldError
 		if !errors.As(err, &field) || field.Field != c.field {
 			t.Errorf("%s: %v; want a FieldError for the invalid field", name, err)
 		}
 	}
-	if _, _, err := outbox.Get(t.Context(), env.Pool, "42"); err == nil {
+	if _, _, err := operator.DefaultSchema.Get(t.Context(), env.Pool, "42"); err == nil {
 		t.Error("Get took an id that is no UUID")
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/lab/testkit/tooltest"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -52,7 +53,7 @@ alter table {{schema}}.outbox drop column if exists note;`,
 func validate(t *testing.T, conn *pgx.Conn) error {
 	t.Helper()
 	err := outbox.DefaultSchema.ValidateMigrations(t.Context(), conn)
-	if wrong := (*outbox.SchemaError)(nil); err != nil && !errors.As(err, &wrong) {
+	if wrong := (*store.SchemaError)(nil); err != nil && !errors.As(err, &wrong) {
 		t.Fatal(err)
 	}
 	return err
@@ -149,7 +150,7 @@ func TestStandbyRefusesASchemaThatWasMigratedWhileItWaited(t *testing.T) {
 	exec(t, env, `insert into mesh.schema_addition (version, name, checksum, oldest_program) values (1000, 'later', 'x', 1000)`)
 	exec(t, env, `update mesh.meta set lease_holder = null, lease_until = null`)
 	meshtest.Await(t, "the standby to work or to end", func() bool { return len(ended) > 0 || standby.Stats().Active })
-	if len(ended) == 0 || !errors.As(<-ended, new(*outbox.SchemaError)) {
+	if len(ended) == 0 || !errors.As(<-ended, new(*store.SchemaError)) {
 		t.Error("the standby has not refused the schema")
 	}
 }

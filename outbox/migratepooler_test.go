@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -71,7 +72,7 @@ func pooledSessions(t *testing.T, url string) (states []string) {
 
 func expectIndexes(t *testing.T, pool *pgxpool.Pool, wantMissing int) {
 	t.Helper()
-	if missing, err := outbox.DefaultSchema.MissingIndexes(t.Context(), pool); err != nil || len(missing) != wantMissing {
+	if missing, err := operator.DefaultSchema.MissingIndexes(t.Context(), pool); err != nil || len(missing) != wantMissing {
 		t.Errorf("missing indexes %v, error %v; want %d", missing, err, wantMissing)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -79,7 +80,7 @@ func TestMigrateSQLMakesTheSchemaOfMigrate(t *testing.T) {
 		if err := errors.Join(s.MigrateSQL(ctx, db), s.ValidateMigrations(ctx, connect(t, env.Pool.Config().ConnString()))); err != nil {
 			t.Fatal(err)
 		}
-		if missing, err := s.MissingIndexes(ctx, env.Pool); err != nil || len(missing) > 0 || db.Stats().OpenConnections > 0 {
+		if missing, err := operator.Schema(s).MissingIndexes(ctx, env.Pool); err != nil || len(missing) > 0 || db.Stats().OpenConnections > 0 {
 			t.Errorf("missing indexes %v, error %v, %d open connections; want none", missing, err, db.Stats().OpenConnections)
 		}
 	})

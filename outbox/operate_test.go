@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,13 +26,13 @@ func TestOfOperatorsThatMeetOneWins(t *testing.T) {
 		env.AwaitStatus(id, outbox.StatusFailed)
 		results := make(chan error, 4)
 		for range 2 {
-			go func() { _, err := op.Skip(context.Background(), id, outbox.Action{}); results <- err }()
-			go func() { _, err := op.Dispatch(context.Background(), id, outbox.Action{}); results <- err }()
+			go func() { _, err := op.Skip(context.Background(), id, operator.Action{}); results <- err }()
+			go func() { _, err := op.Dispatch(context.Background(), id, operator.Action{}); results <- err }()
 		}
 		won := 0
 		for range 4 {
 			err := <-results
-			var state *outbox.StateError
+			var state *operator.StateError
 			switch {
 			case err == nil:
 				won++

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -36,7 +38,7 @@ func TestPostponedEventWaitsInItsRow(t *testing.T) {
 	event.MaxRetries = 2
 	id := env.Write(event)[0].Row.ID
 
-	var row outbox.Row
+	var row store.Row
 	meshtest.Await(t, "the event to be postponed for an hour", func() bool {
 		row, _ = env.Row(id)
 		return len(numbers) == 3 && row.Status == outbox.StatusFailed && row.NextRetryAt != nil && time.Until(*row.NextRetryAt) > 30*time.Minute
@@ -54,14 +56,14 @@ func TestPostponedEventWaitsInItsRow(t *testing.T) {
 	})
 
 	steps <- nil
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Replay(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := (operator.Operator{DB: env.Pool, Mesh: m}).Replay(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	if row.RetryCount != 1 {
 		t.Errorf("retry count %d in the end", row.RetryCount)
 	}
-	var attempts []outbox.Attempt
+	var attempts []operator.Attempt
 	meshtest.Await(t, "the log", func() bool { _, attempts = env.Row(id); return len(attempts) == 2 })
 	if attempts[0].ErrorMessage != "out of paper" || attempts[1].ErrorCode != "" || attempts[1].ErrorMessage != "printed" {
 		t.Errorf("attempts %+v; want the failure 'out of paper', then a success with the note 'printed'", attempts)

@@ -23,14 +23,7 @@ func (c Client[Tx]) Publish(ctx context.Context, tx Tx, events ...mesh.Event) ([
 }
 
 var topicLogTarget = &insertTarget{
-	table: "topic_event", notice: store.PublishedNotice, rows: publishedRows, scheduledRows: scheduledPublishedRows,
+	table: "topic_event", notice: store.PublishedNotice, rows: store.PublishedRows, scheduledRows: store.ScheduledPublishedRows,
 	inserts:   insertsInto(insertTables{Events: "topic_event", Scheduled: "topic_scheduled"}),
 	delivered: subscribers.LargestCopy,
 }
-
-// publishedRows and scheduledPublishedRows give the log's tables the columns of the outbox; see [scheduledRows].
-const (
-	publishedRows = `(select id, '' as consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id,
-	max_retries, occurred_at, created_at, 'pending' as status, null::timestamptz as next_retry_at, ` + defaultDeliveryColumns + ` from {{schema}}.topic_event)`
-	scheduledPublishedRows = `(select *, '' as consumer, 'scheduled' as status, not_before as next_retry_at, ` + defaultDeliveryColumns + ` from {{schema}}.topic_scheduled)`
-)

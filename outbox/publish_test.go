@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -34,7 +35,7 @@ func placedEvent(key string, n int) mesh.Event {
 }
 
 // requireText fails the test unless the query's one value, or its error, contains want.
-func requireText(t *testing.T, db outbox.Querier, query, want string) {
+func requireText(t *testing.T, db operator.Querier, query, want string) {
 	t.Helper()
 	rows, _ := db.Query(t.Context(), query)
 	got, err := pgx.CollectOneRow(rows, pgx.RowTo[string])
@@ -316,7 +317,7 @@ func TestMigrationGrantsPublishingToWriters(t *testing.T) {
 	run(fmt.Sprintf(writerGrants, upgraded) + `; select shop.schedule(now() + interval '1 day', 'c', 't', 'a', '1', '{}', idempotency_key => 'stored')`)
 	withoutTopics := func() {
 		t.Helper()
-		if page, err := schema.ListScheduled(ctx, conn, outbox.ScheduledFilter{}, 0, ""); err != nil || len(page.Items) != 1 {
+		if page, err := operator.Schema(schema).ListScheduled(ctx, conn, operator.ScheduledFilter{}, 0, ""); err != nil || len(page.Items) != 1 {
 			t.Fatalf("got %d scheduled events, %v; want the written one", len(page.Items), err)
 		}
 		if err := schema.Cancel(ctx, conn, "unknown"); !errors.Is(err, outbox.ErrNotScheduled) {
@@ -359,11 +360,11 @@ func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 		published, err = outbox.New(nil).Publish(ctx, tx, first, third)
 		return err
 	}))
-	expect := func(f outbox.ScheduledFilter, want string) {
+	expect := func(f operator.ScheduledFilter, want string) {
 		t.Helper()
 		var keys []string
 		for cursor := ""; len(keys) == 0 || cursor != ""; {
-			page, err := outbox.ListScheduled(ctx, pool, f, 1, cursor)
+			page, err := operator.DefaultSchema.ListScheduled(ctx, pool, f, 1, cursor)
 			if err != nil || len(page.Items) != 1 {
 				t.Fatalf("after %v: got %d events, %v; want 1", keys, len(page.Items), err)
 			}
@@ -374,10 +375,10 @@ func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 			t.Fatalf("got %s, want %s", got, want)
 		}
 	}
-	expect(outbox.ScheduledFilter{}, "first second third")
-	expect(outbox.ScheduledFilter{Type: placedTopic.Type}, "first third")
-	expect(outbox.ScheduledFilter{Consumer: second.Consumer}, "second")
+	expect(operator.ScheduledFilter{}, "first second third")
+	expect(operator.ScheduledFilter{Type: placedTopic.Type}, "first third")
+	expect(operator.ScheduledFilter{Consumer: second.Consumer}, "second")
 	requireNoError(t, outbox.DefaultSchema.Reschedule(ctx, pool, "first", now.Add(4*time.Hour)))
 	requireNoError(t, outbox.DefaultSchema.Cancel(ctx, pool, published[1].Row.ID))
-	expect(outbox.ScheduledFilter{}, "second first")
+	expect(operator.ScheduledFilter{}, "second first")
 }

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/outbox/relay"
 	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
@@ -142,7 +144,9 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	host := func(db *pgxpool.Pool) relay.Host { return relayHost{Operator{DB: db, Mesh: m, Schema: cfg.Schema}} }
+	host := func(db *pgxpool.Pool) relay.Host {
+		return operator.NewRelayHost(operator.Operator{DB: db, Mesh: m, Schema: operator.Schema(cfg.Schema)})
+	}
 	engine := relay.New(db, m, host, relay.Config{
 		Schema:          store.Schema(cfg.Schema),
 		PollInterval:    cfg.PollInterval,
@@ -166,11 +170,11 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 // Run relays events until ctx ends, then waits for outstanding acks from NATS and returns nil.
 //
 // It retries after failures of Postgres and NATS. It returns an error only if an operator is needed: for a schema of
-// another version, [ErrCopy], [ErrReplaced], a mismatched topology, or a closed NATS
+// another version, [ErrCopy], a database that an adopted copy has replaced, a mismatched topology, or a closed NATS
 // connection. If its NATS user lacks a permission, it logs an error and retries, without counting an attempt against any row.
 //
 // Only a relay that starts on a copy returns ErrCopy. If a copy takes the database's place later, as in a blue/green
-// upgrade, the relay reports that, waits for [Operator.Adopt], and then goes on.
+// upgrade, the relay reports that, waits for `jetmesh outbox adopt`, and then goes on.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
 // Ready is for readiness probes, and contacts no server. It returns an error if sending events has kept failing
@@ -183,3 +187,18 @@ func (r *Relay) Stats() RelayStats { return RelayStats(r.engine.Stats()) }
 
 // Engine is for jetmesh's own tests.
 func (r *Relay) Engine() *relay.Relay { return r.engine }
+
+// Collector returns the Prometheus metrics of the relay and its outbox. Register it once:
+//
+//	prometheus.MustRegister(relay.Collector())
+//
+// Every metric has the label schema, so relays of several outboxes can share a registry.
+//
+// The active relay exports the table's gauges. If no relay is active, every standby does. A scrape queries the table at
+// most every 5 s, for at most 5 s, and omits these gauges if Postgres does not respond.
+//
+// The active relay also exports the state of the mesh's subscriptions and streams. A scrape fetches the streams' state
+// at most every 15 s, for at most 2 s.
+func (r *Relay) Collector() prometheus.Collector {
+	return operator.NewCollector(r.engine, r.db, operator.Schema(r.schema))
+}

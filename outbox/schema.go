@@ -14,5 +14,3 @@ func (s Schema) Check() error { return store.Schema(s).Check() }
 
 // SQL replaces each {{schema}} in a statement with the quoted schema name. Call [Schema.Check] first.
 func (s Schema) SQL(statement string) string { return store.Schema(s).SQL(statement) }
-
-func (s Schema) channel() string { return store.Schema(s).Channel() }

@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // However few rows a page may look at, the pages together show every match once, newest first.
@@ -27,27 +27,27 @@ func TestShortPagesTogetherShowEverything(t *testing.T) {
 
 // Of a type that is rare in a large backlog, the first page has all, however many were handled.
 func TestPagesOfARareTypeAreFull(t *testing.T) {
-	defer outbox.SetScan(25, 50)()
+	defer operator.SetScan(25, 50)()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, tracked_status)
 		select gen_random_uuid(), 'c' || i % 2, case when i % 300 = 0 or i < 1000 then 'rare' else 'often' end, 'a', 'A', '', 'application/json', '',
 			case when i < 1000 then 'dispatched' when i % 600 = 0 then 'dispatching' else 'pending' end, case when i >= 1000 then case when i % 600 = 0 then 'dispatching' else 'pending' end end
 		from generate_series(1, 5000) i`)
 	exec(t, env, `update mesh.meta set relay_low = 5001`)
-	for want, q := range map[int]outbox.Query{
+	for want, q := range map[int]operator.Query{
 		13: {Statuses: []string{"pending", "dispatching"}, Types: []string{"rare"}},
 		7:  {Statuses: []string{"dispatching"}, Types: []string{"rare", "none"}},
 		6:  {Statuses: []string{"pending"}, Types: []string{"rare"}, Consumers: []string{"c0", "c1"}},
 		0:  {Statuses: []string{"pending"}, Consumers: []string{"none"}},
 	} {
-		if page, err := outbox.Find(t.Context(), env.Pool, q, 200, ""); err != nil || len(page.Items) != want || page.NextCursor != "" {
+		if page, err := operator.DefaultSchema.Find(t.Context(), env.Pool, q, 200, ""); err != nil || len(page.Items) != want || page.NextCursor != "" {
 			t.Errorf("%+v: %d events, want %d, more %v: %v", q, len(page.Items), want, page.NextCursor != "", err)
 		}
 	}
 }
 
 func showsEverything(t *testing.T, change string) {
-	defer outbox.SetScan(2, 5)()
+	defer operator.SetScan(2, 5)()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	var all []mesh.Event
 	for i := range 60 {
@@ -72,7 +72,7 @@ func showsEverything(t *testing.T, change string) {
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.meta set relay_low = 40`); err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range []outbox.Filter{
+	for _, f := range []operator.Filter{
 		{}, {Type: "t.3"}, {Consumer: "c1", Type: "t.2"}, {Status: "failed"}, {Status: "failed", Type: "t.0"}, {Status: "failed", Consumer: "c2"}, {Status: "failed", Consumer: "c0", Type: "t.1"},
 		{Status: "pending"}, {Status: "pending", Type: "t.4"}, {Status: "dispatching"}, {Status: "dispatched", Type: "t.3"}, {Status: "skipped", Type: "t.2"}, {AggregateID: "O-1", Type: "t.1"}, {Type: "none"},
 	} {
@@ -92,7 +92,7 @@ func showsEverything(t *testing.T, change string) {
 			var got []string
 			pages, cursor := 0, ""
 			for {
-				page, err := outbox.List(t.Context(), env.Pool, f, limit, cursor)
+				page, err := operator.DefaultSchema.List(t.Context(), env.Pool, f, limit, cursor)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -131,13 +131,13 @@ func TestOfOperatorsThatMeetWithoutAnOwnerOneWins(t *testing.T) {
 		id := env.Write(meshtest.Event("nobody"))[0].Row.ID
 		results := make(chan error, 8)
 		for range 4 {
-			go func() { _, err := op.Skip(context.Background(), id, outbox.Action{}); results <- err }()
-			go func() { _, err := op.Dispatch(context.Background(), id, outbox.Action{}); results <- err }()
+			go func() { _, err := op.Skip(context.Background(), id, operator.Action{}); results <- err }()
+			go func() { _, err := op.Dispatch(context.Background(), id, operator.Action{}); results <- err }()
 		}
 		won := 0
 		for range 8 {
 			err := <-results
-			var state *outbox.StateError
+			var state *operator.StateError
 			switch {
 			case err == nil:
 				won++

@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // A batch takes what a list with the same filter shows, and finds a group among many failures without reading the outbox.
@@ -32,24 +32,24 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 			rare = g.Fingerprint
 		}
 	}
-	op := outbox.Operator{DB: env.Pool}
+	op := operator.Operator{DB: env.Pool}
 	yes, past := true, time.Unix(7, 0)
 	scans := func() int { return env.TableScans("outbox") }
 	before := scans()
 	for name, c := range map[string]struct {
 		op       string
-		query    outbox.Query
+		query    operator.Query
 		statuses []string // that the operation means without any
 	}{
-		"a group":             {outbox.OpReplay, outbox.Query{Fingerprints: []string{rare}}, []string{"failed"}},
-		"error codes":         {outbox.OpReplay, outbox.Query{ErrorCodes: []string{"e0", "e7"}, Types: []string{"t.0"}, AggregateID: "A-1000"}, []string{"failed"}},
-		"exhausted":           {outbox.OpSkip, outbox.Query{Exhausted: &yes, Consumers: []string{"c0", "c2"}, FailedFrom: past, CreatedFrom: past}, []string{"failed"}},
-		"skipped":             {outbox.OpReplay, outbox.Query{Statuses: []string{"skipped"}, AggregateTypes: []string{"a", "b"}}, []string{"skipped"}},
-		"failed and pending":  {outbox.OpFail, outbox.Query{Statuses: []string{"failed", "pending"}, Consumers: []string{"c1"}}, []string{"failed", "pending"}},
-		"pending cannot fail": {outbox.OpFail, outbox.Query{Statuses: []string{"pending"}, ErrorCodes: []string{"e0"}}, []string{"pending"}},
+		"a group":             {operator.OpReplay, operator.Query{Fingerprints: []string{rare}}, []string{"failed"}},
+		"error codes":         {operator.OpReplay, operator.Query{ErrorCodes: []string{"e0", "e7"}, Types: []string{"t.0"}, AggregateID: "A-1000"}, []string{"failed"}},
+		"exhausted":           {operator.OpSkip, operator.Query{Exhausted: &yes, Consumers: []string{"c0", "c2"}, FailedFrom: past, CreatedFrom: past}, []string{"failed"}},
+		"skipped":             {operator.OpReplay, operator.Query{Statuses: []string{"skipped"}, AggregateTypes: []string{"a", "b"}}, []string{"skipped"}},
+		"failed and pending":  {operator.OpFail, operator.Query{Statuses: []string{"failed", "pending"}, Consumers: []string{"c1"}}, []string{"failed", "pending"}},
+		"pending cannot fail": {operator.OpFail, operator.Query{Statuses: []string{"pending"}, ErrorCodes: []string{"e0"}}, []string{"pending"}},
 	} {
 		var got, want []string
-		err := op.Select(t.Context(), c.op, c.query, func(c outbox.Selected) error {
+		err := op.Select(t.Context(), c.op, c.query, func(c operator.Selected) error {
 			if c.Consumer == "" || c.Seq == 0 {
 				t.Errorf("%s: %+v; want a consumer and a seq", name, c)
 			}
@@ -61,7 +61,7 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 		}
 		c.query.Statuses = c.statuses
 		for cursor, first := "", true; first || cursor != ""; first = false {
-			page, err := outbox.Find(t.Context(), env.Pool, c.query, 200, cursor)
+			page, err := operator.DefaultSchema.Find(t.Context(), env.Pool, c.query, 200, cursor)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -78,8 +78,8 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 	if n := scans() - before; n != 0 {
 		t.Errorf("the outbox was read whole %d times", n)
 	}
-	for field, q := range map[string]outbox.Query{"status": {Statuses: []string{"failed", "dispatched"}}, "fingerprint": {Fingerprints: []string{"x"}}} {
-		err := op.Select(t.Context(), outbox.OpSkip, q, func(outbox.Selected) error { return nil })
+	for field, q := range map[string]operator.Query{"status": {Statuses: []string{"failed", "dispatched"}}, "fingerprint": {Fingerprints: []string{"x"}}} {
+		err := op.Select(t.Context(), operator.OpSkip, q, func(operator.Selected) error { return nil })
 		if wrong := (*mesh.FieldError)(nil); !errors.As(err, &wrong) || wrong.Field != field {
 			t.Errorf("%s: %v; want a FieldError for that field", field, err)
 		}

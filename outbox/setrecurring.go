@@ -35,7 +35,7 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 		err = recurring.Set(ctx, conn, c.schema, definition)
 	}
 	if err != nil {
-		return fmt.Errorf("outbox: recurring event %.128q: %w", r.Name, c.schema.explainMissing(err))
+		return fmt.Errorf("outbox: recurring event %.128q: %w", r.Name, store.Schema(c.schema).ExplainMissing(err))
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (c Client[Tx]) RemoveRecurring(ctx context.Context, tx Tx, name string) (re
 		removed, err = recurring.Unset(ctx, conn, c.schema, name, errortext.Storable(travel.Tenant(ctx)))
 	}
 	if err != nil {
-		return false, fmt.Errorf("outbox: remove recurring event %.128q: %w", name, c.schema.explainMissing(err))
+		return false, fmt.Errorf("outbox: remove recurring event %.128q: %w", name, store.Schema(c.schema).ExplainMissing(err))
 	}
 	return removed, nil
 }

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -110,7 +111,7 @@ func TestExhaustionAppliesWhateverItsAttemptNumber(t *testing.T) {
 		return wire.Outcome{Attempt: attempt, RetryCount: 3, Code: mesh.CodeError, Message: message, Exhausted: true}
 	}
 	last := exhausted(3, "last")
-	send := func(row outbox.Row, outcomes ...wire.Outcome) {
+	send := func(row store.Row, outcomes ...wire.Outcome) {
 		for i := range outcomes {
 			outcomes[i].EventID = row.ID
 			outcomes[i].StreamSeq = uint64(row.StreamSeq)

@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -55,7 +56,7 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 		t.Errorf("trace id %s", row.TraceID)
 	}
 	h.Set(nil)
-	if _, err := fixture.Operator(env, m).Replay(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := fixture.Operator(env, m).Replay(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -34,13 +35,13 @@ func TestFailedAndWaitingRowsAreCountedByIndexes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	check := func(wantRetrying, wantExhausted int64, waiting ...outbox.WaitingConsumer) {
+	check := func(wantRetrying, wantExhausted int64, waiting ...operator.WaitingConsumer) {
 		t.Helper()
-		retrying, exhausted, err := outbox.DefaultSchema.Failed(t.Context(), pool)
+		retrying, exhausted, err := operator.DefaultSchema.Failed(t.Context(), pool)
 		if err != nil || retrying != wantRetrying || exhausted != wantExhausted {
 			t.Errorf("%d retrying, %d exhausted, %v; want %d, %d", retrying, exhausted, err, wantRetrying, wantExhausted)
 		}
-		list, err := outbox.DefaultSchema.WaitingConsumers(t.Context(), pool)
+		list, err := operator.DefaultSchema.WaitingConsumers(t.Context(), pool)
 		for i := range list {
 			list[i].Oldest = list[i].Oldest.Round(time.Hour)
 		}
@@ -63,9 +64,9 @@ func TestFailedAndWaitingRowsAreCountedByIndexes(t *testing.T) {
 	if _, err := pool.Exec(t.Context(), `vacuum analyze mesh.outbox`); err != nil {
 		t.Fatal(err)
 	}
-	check(10, 7, outbox.WaitingConsumer{Consumer: "absent", Rows: 5, Oldest: 30 * time.Hour}, outbox.WaitingConsumer{Consumer: "gone", Rows: 3, Oldest: 29 * time.Hour})
+	check(10, 7, operator.WaitingConsumer{Consumer: "absent", Rows: 5, Oldest: 30 * time.Hour}, operator.WaitingConsumer{Consumer: "gone", Rows: 3, Oldest: 29 * time.Hour})
 
-	for _, query := range outbox.StateQueries() {
+	for _, query := range operator.StateQueries() {
 		rows, err := pool.Query(t.Context(), "explain (analyze, timing off) "+query, pgx.QueryExecModeExec, int64(100_000))
 		if err != nil {
 			t.Fatal(err)
@@ -84,9 +85,9 @@ func TestFailedAndWaitingRowsAreCountedByIndexes(t *testing.T) {
 func TestStateShowsWhoHoldsTheLease(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	read := func(db *pgxpool.Pool) outbox.State {
+	read := func(db *pgxpool.Pool) operator.State {
 		t.Helper()
-		st, err := outbox.DefaultSchema.State(t.Context(), db)
+		st, err := operator.DefaultSchema.State(t.Context(), db)
 		if err != nil {
 			t.Fatal(err)
 		}

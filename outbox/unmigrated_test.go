@@ -13,6 +13,8 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
@@ -24,10 +26,10 @@ func TestMissingMigrationsAreNamedWithTheCommand(t *testing.T) {
 		return err
 	})
 	validate := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return schema.ValidateMigrations(ctx, tx.Conn()) })
-	_, _, get := schema.Get(ctx, pool, uuid.NewString())
-	_, find := schema.Find(ctx, pool, outbox.Query{}, 0, "")
+	_, _, get := operator.Schema(schema).Get(ctx, pool, uuid.NewString())
+	_, find := operator.Schema(schema).Find(ctx, pool, operator.Query{}, 0, "")
 	for name, err := range map[string]error{"Write": write, "Get": get, "Find": find, "ValidateMigrations": validate} {
-		if !errors.As(err, new(*outbox.SchemaError)) || !strings.Contains(err.Error(), "run `jetmesh migrate up --schema shop`") {
+		if !errors.As(err, new(*store.SchemaError)) || !strings.Contains(err.Error(), "run `jetmesh migrate up --schema shop`") {
 			t.Errorf("%s: %v; want a SchemaError that names the migrate command", name, err)
 		}
 	}

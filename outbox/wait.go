@@ -71,7 +71,7 @@ func (c Client[Tx]) Wait(ctx context.Context, id, subscriber string) (WaitResult
 		r.State = Waiting
 		return r, fmt.Errorf("outbox: wait for event %s: %w", id, errors.Join(ctx.Err(), err))
 	case err != nil:
-		return WaitResult{}, fmt.Errorf("outbox: wait for event %s: %w", id, c.schema.explainMissing(err))
+		return WaitResult{}, fmt.Errorf("outbox: wait for event %s: %w", id, store.Schema(c.schema).ExplainMissing(err))
 	case state == progress.Purged:
 		return WaitResult{}, fmt.Errorf("%w: %s is not committed, or was cancelled or purged", ErrNotFound, id)
 	case state == progress.NoSubscriber && !e.Published:

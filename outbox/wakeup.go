@@ -41,9 +41,9 @@ func (list wakeUps) statements() (statements []string) {
 	for _, w := range list {
 		switch {
 		case time.Since(w.seen) > awakeFor:
-			statements = append(statements, w.schema.SQL(`select pg_notify('`+w.schema.channel()+`', '`+w.notice+`') from `+store.WriterState+` where relay_asleep`))
+			statements = append(statements, w.schema.SQL(`select pg_notify('`+store.Schema(w.schema).Channel()+`', '`+w.notice+`') from `+store.WriterState+` where relay_asleep`))
 		case w.asleep: // unlike a select, notify needs no plan
-			statements = append(statements, `notify "`+w.schema.channel()+`", '`+w.notice+`'`)
+			statements = append(statements, `notify "`+store.Schema(w.schema).Channel()+`", '`+w.notice+`'`)
 		}
 	}
 	return statements

@@ -19,6 +19,8 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -252,7 +254,7 @@ func TestTraceIDIsTheExplicitOneElseTheContextsElseNew(t *testing.T) {
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
 	inSpan := trace.ContextWithSpanContext(t.Context(), span)
-	write := func(ctx context.Context, traceID string) outbox.Row {
+	write := func(ctx context.Context, traceID string) store.Row {
 		tx := fixture.Begin(t, pool)
 		e := meshtest.Event("orders")
 		e.TraceID = traceID
@@ -260,7 +262,7 @@ func TestTraceIDIsTheExplicitOneElseTheContextsElseNew(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		row, _, err := outbox.Get(ctx, tx, w[0].Row.ID)
+		row, _, err := operator.DefaultSchema.Get(ctx, tx, w[0].Row.ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -378,7 +380,7 @@ func TestSchemaIsASetting(t *testing.T) {
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if row, _, err := billing.Get(t.Context(), conn, w[0].Row.ID); err != nil || row.Seq != w[0].Row.Seq {
+	if row, _, err := operator.Schema(billing).Get(t.Context(), conn, w[0].Row.ID); err != nil || row.Seq != w[0].Row.Seq {
 		t.Errorf("Get returned %+v, %v; want the written row", row, err)
 	}
 	for _, bad := range []outbox.Schema{"", "Mesh", `m"; drop table x; --`, "pg_mesh", "1a", outbox.Schema(strings.Repeat("a", 49))} {
@@ -462,7 +464,7 @@ func TestWrittenRowIsWhatGetReads(t *testing.T) {
 func TestGetOfAnUnknownEvent(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, meshtest.Migrate)
-	if _, _, err := outbox.Get(t.Context(), pool, "00000000-0000-0000-0000-000000000000"); !errors.Is(err, outbox.ErrNotFound) {
+	if _, _, err := operator.DefaultSchema.Get(t.Context(), pool, "00000000-0000-0000-0000-000000000000"); !errors.Is(err, outbox.ErrNotFound) {
 		t.Errorf("error %v", err)
 	}
 }

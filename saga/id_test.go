@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -76,7 +77,7 @@ func TestHandlersRetryAndReplayRunAnUndoneSagaAgain(t *testing.T) {
 		return row.Status == outbox.StatusFailed && len(attempts) == 2
 	})
 	mended.Store(true)
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Replay(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := (operator.Operator{DB: env.Pool, Mesh: m}).Replay(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -93,14 +94,14 @@ func TestReplayRightAfterEnableSendsEveryEvent(t *testing.T) {
 	}
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(webhook.Subscription(webhook.Config{Endpoint: endpoint(newReceiver(t, nil).URL), Mesh: m}))
-	var targets []outbox.Target
+	var targets []operator.Target
 	for _, w := range env.Write(meshtest.Event("webhook"), meshtest.Event("webhook"), meshtest.Event("webhook"), meshtest.Event("webhook")) {
-		targets = append(targets, outbox.Target{ID: env.AwaitStatus(w.Row.ID, outbox.StatusFailed).ID})
+		targets = append(targets, operator.Target{ID: env.AwaitStatus(w.Row.ID, outbox.StatusFailed).ID})
 	}
 	if _, err := states.Enable(t.Context(), "webhook", "default", "ann", ""); err != nil {
 		t.Fatal(err)
 	}
-	for i, r := range (outbox.Operator{DB: env.Pool, Mesh: m}).DecideMany(t.Context(), outbox.OpReplay, targets, outbox.Action{By: "ann"}) {
+	for i, r := range (operator.Operator{DB: env.Pool, Mesh: m}).DecideMany(t.Context(), operator.OpReplay, targets, operator.Action{By: "ann"}) {
 		if r.Err != nil {
 			t.Fatal(r.Err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -54,7 +55,7 @@ func TestEventIsDeliveredAndTheAnswerIsInItsLog(t *testing.T) {
 			}
 		}
 	}
-	var attempts []outbox.Attempt
+	var attempts []operator.Attempt
 	meshtest.Await(t, "the log of both attempts", func() bool { _, attempts = env.Row(id); return len(attempts) == 2 })
 	if a := attempts[0]; a.ErrorCode != webhook.CodeStatus || !strings.Contains(a.ErrorMessage, "answered 500") || !strings.Contains(a.ErrorMessage, "no stock; your secret is [secret]") {
 		t.Errorf("the first attempt is %+v, want CodeStatus with the 500 and its body, the secret masked", a)

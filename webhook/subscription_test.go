@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -193,12 +194,12 @@ func TestEndpointThatIsGoneIsDisabledAndKeepsItsEvents(t *testing.T) {
 	if _, err := states.Enable(t.Context(), "webhook", "default", "ops", "mended"); err != nil {
 		t.Fatal(err)
 	}
-	operator := outbox.Operator{DB: env.Pool, Mesh: m}
+	op := operator.Operator{DB: env.Pool, Mesh: m}
 	for _, id := range append(waiting, first) {
 		meshtest.Await(t, "a replay that finds the endpoint enabled", func() bool {
 			row, _ := env.Row(id)
 			if row.Status == outbox.StatusFailed {
-				operator.Replay(t.Context(), id, outbox.Action{})
+				op.Replay(t.Context(), id, operator.Action{})
 			}
 			return row.Status == outbox.StatusDispatched
 		})

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -123,7 +124,7 @@ func (s *Server) watchOtherRelay(ctx context.Context, m *mesh.Mesh) (stop func()
 	report := lasterror.Report{Role: lasterror.Relay, Remedy: "stop that relay: an embedded service runs its own"}
 	process := m.Instance()[:strings.LastIndex(m.Instance(), "-")+1] // default instances differ only after host and process id
 	return s.watchConflict(ctx, report, func(ctx context.Context) string {
-		st, err := s.cfg.Schema.State(ctx, s.cfg.DB)
+		st, err := operator.Schema(s.cfg.Schema).State(ctx, s.cfg.DB)
 		holder := st.Lease.Holder
 		if err != nil || !st.Lease.Held() || holder == s.cfg.Mesh.Instance || strings.HasPrefix(holder, process) {
 			return ""

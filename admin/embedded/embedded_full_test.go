@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/service"
@@ -153,7 +154,7 @@ func TestMoveToARealNATSLosesNothing(t *testing.T) {
 	if err != nil || len(letters) != 1 {
 		t.Fatalf("the dead letters are %v (%v), want one", letters, err)
 	}
-	if _, err := (outbox.Operator{DB: s.Pool, Mesh: m}).ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "test"}); err != nil {
+	if _, err := (operator.Operator{DB: s.Pool, Mesh: m}).ReplayDead(t.Context(), letters[0].Seq, operator.Action{By: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	s.AwaitStatus(dead, "dispatched")

@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -145,7 +146,7 @@ func TestRestoredDumpIsAdoptedThroughTheEmbeddedNATS(t *testing.T) {
 		t.Errorf("the console answers %d %s, want 503 and the remedy", res.StatusCode, body)
 	}
 	next.operate(func(m *mesh.Mesh) error {
-		op := outbox.Operator{DB: s.Pool, Mesh: m}
+		op := operator.Operator{DB: s.Pool, Mesh: m}
 		adoption, err := op.Adoption(t.Context())
 		if err != nil {
 			return err

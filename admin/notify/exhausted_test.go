@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -101,7 +102,7 @@ func TestExhaustedCopiesOfATapAreOneIncident(t *testing.T) {
 	awaitAlert(t, n, c, hook, "2 events exhausted in audit-on-orders")
 
 	for _, id := range copies {
-		must(outbox.Operator{DB: env.Pool, Mesh: m}.Skip(ctx, id, outbox.Action{By: "ann"}))
+		must(operator.Operator{DB: env.Pool, Mesh: m}.Skip(ctx, id, operator.Action{By: "ann"}))
 	}
 	awaitAlert(t, n, c, hook, "Resolved: audit-on-orders has no exhausted events")
 	env.Write(meshtest.Event("orders"))

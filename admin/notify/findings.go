@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
@@ -114,7 +115,7 @@ func (s *survey) shareFindings(ctx context.Context) error {
 	if err := s.db().QueryRow(ctx, schema.SQL(`select {{schema}}.home(), current_database()`)).Scan(&home, &database); err != nil {
 		return fmt.Errorf("notify: identify the outbox: %w", err)
 	}
-	sources, err := schema.Sources(ctx, s.db())
+	sources, err := operator.Schema(schema).Sources(ctx, s.db())
 	if err != nil {
 		return err
 	}
@@ -175,9 +176,9 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 
 // failureGroups returns the groups of failed events, those with the most exhausted events first. If there are too many,
 // as when each error names a customer, it groups by consumer and type instead of by error.
-func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, error) {
-	needsNobody := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed || g.Planned == g.Total }
-	byError, _, err := s.cfg.Schema.FailureGroups(ctx, s.cfg.DB, outbox.GroupFilter{})
+func (s *survey) failureGroups(ctx context.Context) ([]operator.FailureGroup, error) {
+	needsNobody := func(g operator.FailureGroup) bool { return g.Status != outbox.StatusFailed || g.Planned == g.Total }
+	byError, _, err := operator.Schema(s.cfg.Schema).FailureGroups(ctx, s.cfg.DB, operator.GroupFilter{})
 	byError = slices.DeleteFunc(byError, needsNobody)
 	if err != nil || len(byError) <= maxGroups || byError[maxGroups].Exhausted == 0 {
 		return byError, err
@@ -186,11 +187,11 @@ func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, erro
 	for _, g := range slices.Backward(byError) {
 		samples[[2]string{g.Consumer, g.EventType}] = g.Sample
 	}
-	byType, err := s.cfg.Schema.FailureSummary(ctx, s.cfg.DB, outbox.GroupFilter{})
+	byType, err := operator.Schema(s.cfg.Schema).FailureSummary(ctx, s.cfg.DB, operator.GroupFilter{})
 	for i, g := range byType {
 		byType[i].Sample = samples[[2]string{g.Consumer, g.EventType}]
 	}
-	slices.SortStableFunc(byType, func(a, b outbox.FailureGroup) int { return b.Exhausted - a.Exhausted })
+	slices.SortStableFunc(byType, func(a, b operator.FailureGroup) int { return b.Exhausted - a.Exhausted })
 	return slices.DeleteFunc(byType, needsNobody), err
 }
 
@@ -199,7 +200,7 @@ select id::text, aggregate_type, aggregate_id, coalesce(nullif(error_message, ''
 from {{schema}}.outbox where id = any($1::text[]::uuid[])`
 
 // samples returns a short description of each group's sample event, by event id.
-func (s *survey) samples(ctx context.Context, groups []outbox.FailureGroup) (map[string]string, error) {
+func (s *survey) samples(ctx context.Context, groups []operator.FailureGroup) (map[string]string, error) {
 	var ids []string
 	for _, g := range groups {
 		if g.Sample != "" && g.Exhausted > 0 {
@@ -288,7 +289,7 @@ func (s *survey) findFlows(ctx context.Context, f *findings) error {
 // findWaiting lists consumers whose events wait in the table. subscriptionProblems later drops the consumers that have
 // an owner.
 func (s *survey) findWaiting(ctx context.Context, f *findings) error {
-	waiting, err := s.cfg.Schema.WaitingConsumers(ctx, s.db())
+	waiting, err := operator.Schema(s.cfg.Schema).WaitingConsumers(ctx, s.db())
 	for _, w := range waiting {
 		if w.Consumer == saga.DefaultDeadConsumer {
 			continue // handling dead-saga events is optional, and dead sagas have their own alert

@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/lab/testkit/tier"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -100,7 +101,7 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 		return errors.New("smtp: connection refused")
 	}))
 	env.Relay(outbox.RelayConfig{})
-	var written []outbox.Target
+	var written []operator.Target
 	for step := range 10 {
 		events := make([]mesh.Event, 500)
 		for i := range events {
@@ -109,7 +110,7 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 			events[i].MaxRetries = mesh.NoRetries
 		}
 		for _, w := range env.Write(events...) {
-			written = append(written, outbox.Target{ID: w.Row.ID})
+			written = append(written, operator.Target{ID: w.Row.ID})
 		}
 		env.AwaitCount(outbox.StatusFailed, len(written))
 		pass(6 * time.Minute)
@@ -121,7 +122,7 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 	for range 24 { // the operator sleeps for four hours
 		pass(10 * time.Minute)
 	}
-	for _, done := range survivor.Service.Operator.ReplayMany(t.Context(), written, outbox.Action{By: "operator"}) {
+	for _, done := range survivor.Service.Operator.ReplayMany(t.Context(), written, operator.Action{By: "operator"}) {
 		must(0, done.Err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, len(written))

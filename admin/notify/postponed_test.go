@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,7 +33,7 @@ func TestPostponedEventKeepsNoIncidentOpen(t *testing.T) {
 	n, _ := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), ConsoleURL: console, Logger: env.Log}, c.drive)
 	create(t, n, notify.Rule{Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
 	awaitAlert(t, n, c, hook, "1 event exhausted in shipping")
-	must(outbox.Operator{DB: env.Pool, Mesh: m}.Skip(t.Context(), broken, outbox.Action{}))
+	must(operator.Operator{DB: env.Pool, Mesh: m}.Skip(t.Context(), broken, operator.Action{}))
 	skippedAt := c.now()
 	awaitAlert(t, n, c, hook, "Resolved")
 	alerts := hook.alerts()

@@ -8,12 +8,13 @@ import (
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
 func (s *survey) findRelay(ctx context.Context, f *findings) error {
-	b, err := s.cfg.Schema.Backlog(ctx, s.cfg.DB)
+	b, err := operator.Schema(s.cfg.Schema).Backlog(ctx, s.cfg.DB)
 	if err != nil {
 		return err
 	}
@@ -50,7 +51,7 @@ func (s *survey) findRelay(ctx context.Context, f *findings) error {
 }
 
 // relayError returns the report of this outbox's active relay, or of any of its relays if none is active.
-func (s *survey) relayError(ctx context.Context, lease outbox.LeaseState) (*lasterror.Report, error) {
+func (s *survey) relayError(ctx context.Context, lease operator.LeaseState) (*lasterror.Report, error) {
 	inNATS, err := subhealth.ErrorsInNATS(ctx, s.m)
 	inTable, tableErr := subhealth.ErrorsInTable(ctx, s.cfg.DB, s.cfg.Schema)
 	for _, r := range append(inNATS, inTable...) {

@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -36,7 +37,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 		}
 		env.Write(events...)
 		env.AwaitCount(outbox.StatusFailed, len(events))
-		ids, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+		ids, err := operator.DefaultSchema.Sources(t.Context(), env.Pool)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"os"
@@ -171,4 +172,52 @@ func TestInterruptedBenchLeavesNothingBehind(t *testing.T) {
 	}
 	c := newBenchChild(t, "--phases", "end_to_end,latency", "--round-trip", "1ms", "--events", "1000", "--seconds", "600")
 	c.interrupt(t, "phase latency") // the last one, in which everything runs
+}
+
+// runBench runs a bench to its end, again where the machine did not keep up with the rate.
+func runBench(t *testing.T, args ...string) (result map[string]any) {
+	t.Helper()
+	c := newBenchChild(t, append(args, "-o", "json")...)
+	err := c.cmd.Run()
+	for tries := 1; err != nil && tries < 5 && strings.Contains(c.stderr.String(), "that were asked for"); tries++ {
+		c = newBenchChild(t, append(args, "-o", "json")...)
+		err = c.cmd.Run()
+	}
+	if err != nil {
+		t.Fatalf("bench failed: %v: %s", err, c.stderr.String())
+	}
+	if err := json.Unmarshal([]byte(c.stdout.String()), &result); err != nil {
+		t.Fatalf("want JSON on stdout, got %v: %s", err, c.stdout.String())
+	}
+	c.checkClean(t)
+	return result
+}
+
+// interrupt starts it, interrupts it when it has said something, and checks how it ends.
+func (c *benchChild) interrupt(t *testing.T, said string) {
+	t.Helper()
+	if err := c.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- c.cmd.Wait() }()
+	meshtest.Await(t, "it to say "+said, func() bool {
+		select {
+		case err := <-ended:
+			t.Fatalf("bench ended too early: %v: %s", err, c.stderr.String())
+		default:
+		}
+		return strings.Contains(c.stderr.String(), said)
+	})
+	if err := c.cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	err := <-ended
+	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) || exit.ExitCode() != exitFailure {
+		t.Errorf("ended with %v", err)
+	}
+	if text := c.stderr.String(); !strings.Contains(text, "jetmesh: bench: interrupt") || c.stdout.String() != "" {
+		t.Errorf("said %q and %q", text, c.stdout.String())
+	}
+	c.checkClean(t)
 }

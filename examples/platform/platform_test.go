@@ -116,7 +116,7 @@ func (a *app) settled(consumer string) (events []outbox.Row) {
 		row, _ := a.Row(id)
 		row.IdempotencyKey = strings.TrimPrefix(row.IdempotencyKey, consumer+":")
 		delete(row.Headers, mesh.PublishedIDHeader)
-		events = append(events, row)
+		events = append(events, outbox.Row(row))
 	}
 	return events
 }

@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// KeepConnected opens a connection with connect, which usually calls [Connect], and passes it to run. If the connection
+// KeepConnected opens a connection with connect, which usually calls [mesh.Connect], and passes it to run. If the connection
 // is closed permanently, as a server does after a protocol error, KeepConnected opens another and calls run again. It
 // closes every connection that it opens.
 //

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 const inboxCheckTimeout = 5 * time.Second
@@ -30,7 +30,7 @@ func checkInboxes(ctx context.Context, subs []mesh.Subscription) error {
 		switch {
 		case anydriver.SQLState(err) == pgerrcode.InvalidCatalogName:
 			return fmt.Errorf("service: subscriber %s: check the database's name in its URL: %w", sub.Name, err)
-		case errors.As(err, new(*outbox.SchemaError)):
+		case errors.As(err, new(*store.SchemaError)):
 			return fmt.Errorf("service: subscriber %s: %w", sub.Name, err)
 		case anydriver.IsUnreachable(err):
 			return nil

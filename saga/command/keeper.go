@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -72,7 +73,7 @@ func (k *Keeper) Keep(ctx context.Context, id string) (revision uint64, err erro
 	if err != nil || cmd.settled() || len(cmd.Outboxes) > 0 {
 		return 0, err
 	}
-	own, err := k.schema.Sources(ctx, k.db)
+	own, err := operator.Schema(k.schema).Sources(ctx, k.db)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errDatabase, err)
 	}

@@ -24,6 +24,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -252,7 +253,7 @@ func TestOutboxWithANewSourceIDIsToldOfItsCommands(t *testing.T) {
 	if _, err := db.Pool.Exec(t.Context(), `update mesh.meta set home = 'elsewhere'`); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := outbox.DefaultSchema.AdoptCopy(t.Context(), db.Pool); err != nil {
+	if _, err := operator.DefaultSchema.AdoptCopy(t.Context(), db.Pool); err != nil {
 		t.Fatal(err)
 	}
 	db.Relay(outbox.RelayConfig{})

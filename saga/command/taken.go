@@ -20,7 +20,7 @@ func (e *takenError) Unwrap() []error { return []error{&e.field, &e.taken} }
 
 // checkKey returns an error if stored, which has c's key or id, is of another consumer, type, aggregate or tenant.
 func (c *Command) checkKey(stored *Command) error {
-	taken := outbox.TakenError{Event: c.event(), Row: outbox.Row{Event: stored.event(), CreatedAt: stored.CreatedAt}}
+	taken := outbox.TakenError{Event: c.event(), Row: outbox.Row(outbox.Row{Event: stored.event(), CreatedAt: stored.CreatedAt})}
 	var whose, remedy string
 	switch {
 	case action.SameTarget(&taken.Event, &taken.Row.Event):

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -27,8 +28,8 @@ func TestBridgeIsIdempotent(t *testing.T) {
 		return nil
 	}))
 	skipped := e.enqueueTx(db, keyed("skipped")).Command.ID
-	op := outbox.Operator{DB: db.Pool, Mesh: e.m}
-	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+	op := operator.Operator{DB: db.Pool, Mesh: e.m}
+	if _, err := op.Skip(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	earlier := e.enqueue(keyed("earlier"))
@@ -60,7 +61,7 @@ func TestBridgeIsIdempotent(t *testing.T) {
 	if _, _, err := e.Get(t.Context(), skipped); !errors.Is(err, command.ErrNotFound) {
 		t.Errorf("command of a skipped row: got %v, want ErrNotFound", err)
 	}
-	if _, err := op.Replay(t.Context(), skipped, outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	e.awaitCommand(skipped)

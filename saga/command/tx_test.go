@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -135,7 +136,7 @@ func TestCommandsOfTransactionsWaitForRoom(t *testing.T) {
 		t.Errorf("got %+v, want a postponed row that names the full bucket and counts no failure", row)
 	}
 	e.resize(0.1)
-	if _, err := (outbox.Operator{DB: db.Pool, Mesh: e.m}).Replay(t.Context(), id, outbox.Action{By: "ada"}); err != nil {
+	if _, err := (operator.Operator{DB: db.Pool, Mesh: e.m}).Replay(t.Context(), id, operator.Action{By: "ada"}); err != nil {
 		t.Fatal(err)
 	}
 	db.AwaitStatus(id, outbox.StatusDispatched)

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -230,7 +231,7 @@ func TestRetryGetsTheAnswerAgain(t *testing.T) {
 		w.start(def, id, item)
 		const answers = `mesh.outbox where consumer = 'flow-order' and status <> 'skipped' and event_type <> 'flow.skipped'`
 		w.awaitRows(answers, 1)
-		_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Skip(t.Context(), query[string](w, `select id::text from `+answers), outbox.Action{})
+		_, err := operator.Operator{DB: w.Pool, Mesh: m}.Skip(t.Context(), query[string](w, `select id::text from `+answers), operator.Action{})
 		w.check(err)
 	}
 	w.Handle(w.runner(def).Subscription())

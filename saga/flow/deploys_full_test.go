@@ -12,10 +12,10 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/saga/flow"
 )
 
@@ -100,7 +100,7 @@ func TestOperatorCannotTakeEventsFromFlowsUnnoticed(t *testing.T) {
 	awaitProcesses(1)
 	w.start(def, "A", "book")
 	giveUp := func(in *world, types ...string) error {
-		_, err := outbox.Operator{DB: in.Pool, Mesh: m}.GiveUp(t.Context(), outbox.Unwanted{Consumer: "flow-order", Types: types}, outbox.Action{})
+		_, err := operator.Operator{DB: in.Pool, Mesh: m}.GiveUp(t.Context(), operator.Unwanted{Consumer: "flow-order", Types: types}, operator.Action{})
 		return err
 	}
 	unsubscribe := func() error {

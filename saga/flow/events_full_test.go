@@ -15,6 +15,8 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -140,12 +142,12 @@ func TestPaymentThatTookItsStepIsGivenBackOnlyWithUndoInLate(t *testing.T) {
 }
 
 // skip skips the only unsettled event of a type, and returns its id.
-func (w *world) skip(op outbox.Operator, eventType string) (id string) {
+func (w *world) skip(op operator.Operator, eventType string) (id string) {
 	w.t.Helper()
 	unsettled := `mesh.outbox where status in ('pending', 'dispatching') and event_type = '` + eventType + `'`
 	w.awaitRows(unsettled, 1)
 	id = query[string](w, `select id::text from `+unsettled)
-	_, err := op.Skip(w.Context(), id, outbox.Action{})
+	_, err := op.Skip(w.Context(), id, operator.Action{})
 	w.check(err)
 	return id
 }
@@ -153,7 +155,7 @@ func (w *world) skip(op outbox.Operator, eventType string) (id string) {
 func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep, cardStep)
 	other := worldOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), w.NC))
-	op := outbox.Operator{DB: other.Pool, Mesh: other.NewMesh()}
+	op := operator.Operator{DB: other.Pool, Mesh: other.NewMesh()}
 	stop := w.handleWithLate(def)
 	w.start(def, "reply", "book")
 	w.start(def, "event", "book")
@@ -174,7 +176,7 @@ func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
 		w.await(id, "undone mismatch")
 	}
 
-	_, err := op.Replay(t.Context(), event, outbox.Action{})
+	_, err := op.Replay(t.Context(), event, operator.Action{})
 	w.check(err)
 	w.await("event", "undone")
 	w.wantEffects("event", "undone(card.tried: no answer within 1h0m0s) late(card paid)")
@@ -182,22 +184,22 @@ func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
 
 func TestReportOfASkipCannotBeSkipped(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
-	op := outbox.Operator{DB: w.Pool, Mesh: w.NewMesh()}
+	op := operator.Operator{DB: w.Pool, Mesh: w.NewMesh()}
 	w.start(def, "A", "book")
 	w.Write(answer("A", flowstate.TypeReplied, w.row("A").Steps[0].Key, `"R"`))
 	w.skip(op, flowstate.TypeReplied)
 	report := query[string](w, `select id::text from mesh.outbox where event_type = 'flow.skipped'`)
-	wantRefusal := func(_ outbox.Row, err error) {
+	wantRefusal := func(_ store.Row, err error) {
 		t.Helper()
-		if !outbox.Refused(err) || !strings.Contains(err.Error(), "tells flow A") {
+		if !operator.Refused(err) || !strings.Contains(err.Error(), "tells flow A") {
 			t.Fatalf("got %v, want a refusal that names the flow", err)
 		}
 	}
-	wantRefusal(op.Skip(t.Context(), report, outbox.Action{}))
-	wantRefusal(op.Dispatch(t.Context(), report, outbox.Action{}))
-	_, err := op.Fail(t.Context(), report, outbox.Action{})
+	wantRefusal(op.Skip(t.Context(), report, operator.Action{}))
+	wantRefusal(op.Dispatch(t.Context(), report, operator.Action{}))
+	_, err := op.Fail(t.Context(), report, operator.Action{})
 	w.check(err)
-	wantRefusal(op.Skip(t.Context(), report, outbox.Action{}))
+	wantRefusal(op.Skip(t.Context(), report, operator.Action{}))
 	w.handleWithLate(def)
 	w.awaitRows("mesh.outbox where event_type = 'flow.skipped' and status = 'dispatched'", 1)
 	w.fire("A")
@@ -208,13 +210,13 @@ func TestReportOfASkipCannotBeSkipped(t *testing.T) {
 
 func TestReportThatNoFlowTakesCanBeSkipped(t *testing.T) {
 	w := newWorld(t)
-	op := outbox.Operator{DB: w.Pool, Mesh: w.NewMesh()}
+	op := operator.Operator{DB: w.Pool, Mesh: w.NewMesh()}
 	w.Write(answer("A", flowstate.TypeReplied, "key", `"R"`))
 	w.skip(op, flowstate.TypeReplied)
 	w.Handle(mesh.Handle(mesh.RawRoute("flow-order", "other"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	const report = `mesh.outbox where event_type = 'flow.skipped' and error_code = 'no_handler'`
 	w.awaitRows(report, 1)
-	_, err := op.Skip(t.Context(), query[string](w, `select id::text from `+report), outbox.Action{})
+	_, err := op.Skip(t.Context(), query[string](w, `select id::text from `+report), operator.Action{})
 	w.check(err)
 	w.wantCount("mesh.outbox where status = 'skipped'", 2)
 }
@@ -232,7 +234,7 @@ func TestSkippedEventOfAnotherTenantIsNoLooseEnd(t *testing.T) {
 		_, err := box.Publish(mesh.WithHeader(t.Context(), "tenant", "bolt"), tx, cardTried.New("A", "paid"))
 		return err
 	}))
-	w.skip(outbox.Operator{DB: w.Pool, Mesh: w.NewMesh()}, cardTried.Type)
+	w.skip(operator.Operator{DB: w.Pool, Mesh: w.NewMesh()}, cardTried.Type)
 	w.handleWithLate(def)
 	w.awaitRows("mesh.outbox where event_type = 'flow.skipped' and status = 'dispatched'", 1)
 	w.tryCard("A", "paid")
@@ -245,7 +247,7 @@ func TestSkipTellsNoConsumerThatIsOnlyNamedLikeAFlow(t *testing.T) {
 	w.tryCard("A", "paid")
 	stop()
 	w.commitPublished(cardTried.New("A", "paid"))
-	w.skip(outbox.Operator{DB: w.Pool, Mesh: m}, cardTried.Type)
+	w.skip(operator.Operator{DB: w.Pool, Mesh: m}, cardTried.Type)
 	w.wantCount("mesh.outbox", 2)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -246,7 +247,7 @@ func TestUndoPassesItsExhaustedRequestInAnOrderedParticipant(t *testing.T) {
 	w.fire("A")
 	w.await("A", "undone")
 	mended.Store(true)
-	_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Replay(t.Context(), request, outbox.Action{By: "ada"})
+	_, err := operator.Operator{DB: w.Pool, Mesh: m}.Replay(t.Context(), request, operator.Action{By: "ada"})
 	w.check(err)
 	w.AwaitStatus(request, outbox.StatusDispatched)
 	w.wantEffects("A", "undone(charge: no answer within 1h0m0s)")

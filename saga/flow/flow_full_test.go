@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -153,7 +154,7 @@ func TestTimedOutStepIsUndoneAndItsReplayedRequestHasNoEffect(t *testing.T) {
 	w.await("A", "undone")
 	stop()
 	w.Handle(w.participants()...)
-	_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Replay(t.Context(), request, outbox.Action{By: "ada"})
+	_, err := operator.Operator{DB: w.Pool, Mesh: m}.Replay(t.Context(), request, operator.Action{By: "ada"})
 	w.check(err)
 	w.AwaitStatus(request, outbox.StatusDispatched)
 	w.wantEffects("A", "reserve release undone(charge: no answer within 15m0s)")

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -97,7 +98,7 @@ func TestDetachedCloneHasNoFlows(t *testing.T) {
 	w := databaseOnly(t)
 	w.start(define(chargeStep), "A", "book")
 	w.exec(`insert into mesh.flow_kept (event_id, committed_by, aggregate_id, definition, kind) values (gen_random_uuid(), now(), 'B', 'order', 'flow.kept')`)
-	if done, err := outbox.DefaultSchema.Detach(t.Context(), w.Pool); err != nil || done.Sagas != 1 {
+	if done, err := operator.DefaultSchema.Detach(t.Context(), w.Pool); err != nil || done.Sagas != 1 {
 		t.Errorf("Detach: got %+v, %v, want one saga", done, err)
 	}
 	w.wantCount("mesh.flow", 0)
@@ -122,7 +123,7 @@ func (w *world) as(statements string) *world {
 }
 
 func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
-	migration, err := os.ReadFile("../../outbox/migrations/0024_flow.up.sql")
+	migration, err := os.ReadFile("../../internal/outbox/schema/migrations/0024_flow.up.sql")
 	if err != nil {
 		t.Fatal(err)
 	}

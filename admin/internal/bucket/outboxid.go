@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/identity"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -18,7 +19,7 @@ import (
 // An OutboxID holds the ids under which an outbox is known. Documents in the bucket mesh-admin are marked with one of
 // them, because the admin servers of all databases share that bucket.
 type OutboxID struct {
-	outbox.Sources
+	operator.Sources
 	// location is a digest of the server, database and schema. It identifies an outbox that has no source id of its
 	// own, such as a copied database.
 	location string
@@ -86,7 +87,7 @@ func (o *OwnOutbox) ReadFrom(ctx context.Context, db readcommitted.Querier) (id 
 	if err != nil {
 		return id, fmt.Errorf("admin: identify the outbox: %w", err)
 	}
-	if id.Sources, err = o.schema.Sources(ctx, db); err != nil {
+	if id.Sources, err = operator.Schema(o.schema).Sources(ctx, db); err != nil {
 		return id, err
 	}
 	id.location = Location(home, string(o.schema))

@@ -15,8 +15,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // A Batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
@@ -109,7 +109,7 @@ func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch
 				return nil, err
 			}
 		}
-		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c outbox.Selected) (wanted bool) {
+		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, func(c operator.Selected) (wanted bool) {
 			if !access.ScopeOf(ctx).Covers(c.Consumer) {
 				return true // the job refuses it, and the preview says nothing about it
 			}

@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/outbox"
 )
 
 // orderedOwners has the names of the ordered subscriptions, by the consumers that they own. An event of such a consumer
@@ -83,7 +83,7 @@ func (s *Handlers) findOvertaken(ctx context.Context, owners orderedOwners, targ
 		id, _ := uuid.Parse(t.ID) // any other id has no row
 		ids[i] = id.String()
 	}
-	query := cmp.Or(s.Operator.Schema, outbox.DefaultSchema).SQL(selectOvertaken)
+	query := cmp.Or(s.Operator.Schema, operator.DefaultSchema).SQL(selectOvertaken)
 	rows, err := readcommitted.DB{Pool: s.Operator.DB}.Query(ctx, query, ids, consumers, subscriptions)
 	if err != nil {
 		return nil, fmt.Errorf("admin: look for overtaken events: %w", err)

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
@@ -32,7 +33,7 @@ func (s *Handlers) countPostponed(ctx context.Context, ids []string, f *client.E
 			q.States = append(q.States, eventstate.Waiting)
 		}
 	}
-	counts, err := s.Schema.CountStates(ctx, s.DB, q)
+	counts, err := operator.Schema(s.Schema).CountStates(ctx, s.DB, q)
 	for _, c := range counts.Counts {
 		n += c.Events
 	}

@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 	"jetmesh/saga/command"
 )
 
@@ -81,7 +81,7 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 	switch kind := jobs.Kinds[client.JobKind(jobKind)]; {
 	case jobKind == string(client.ReplayWebhooks): // a webhook replay accepts events in any state
 	case kind.Event != "":
-		list := make([]outbox.Target, len(targets))
+		list := make([]operator.Target, len(targets))
 		for i, t := range targets {
 			list[i] = t.OutboxTarget()
 		}
@@ -109,7 +109,7 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 				return nil
 			}
 			err := t.CheckWanted(ctx, s.Mesh)
-			if outbox.Refused(err) {
+			if operator.Refused(err) {
 				errs[i] = err
 				return nil
 			}
@@ -118,7 +118,7 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 			}
 			rec, _, err := engine.Of(s.Mesh).Ledger.Record(ctx, t.Subscription, t.ID)
 			if rec != nil && rec.Status != meshtype.RecordFailed {
-				errs[i] = &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}
+				errs[i] = &operator.StateError{Op: operator.OpReplay, EventID: t.ID, Status: rec.Status}
 			}
 			return err
 		})

@@ -16,16 +16,16 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
 // selectEvents selects the targets of a bulk operation on events, by ids or by filter. It shows each to note.
-func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter, wanted func(outbox.Selected) bool) (jobs.Selection, error) {
+func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter, wanted func(operator.Selected) bool) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
-	targetOf := func(c outbox.Selected) jobs.Target {
+	targetOf := func(c operator.Selected) jobs.Target {
 		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer), Missing: c.Consumer == "" && access.ScopeOf(ctx) != nil}
 	}
 	if f == nil {
@@ -33,8 +33,8 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		if err != nil {
 			return nil, err
 		}
-		list = slices.DeleteFunc(list, func(c outbox.Selected) bool { return !wanted(c) })
-		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return compareSeq(a.Seq, b.Seq) })
+		list = slices.DeleteFunc(list, func(c operator.Selected) bool { return !wanted(c) })
+		slices.SortStableFunc(list, func(a, b operator.Selected) int { return compareSeq(a.Seq, b.Seq) })
 		targets := make([]jobs.Target, len(list))
 		for i, c := range list {
 			targets[i] = targetOf(c)
@@ -46,7 +46,7 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		return nil, err
 	}
 	return func(take func(jobs.Target) error) error {
-		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error {
+		return s.Operator.Select(ctx, op, query, func(c operator.Selected) error {
 			if !wanted(c) {
 				return nil
 			}
@@ -55,9 +55,9 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 	}, nil
 }
 
-func (s *Handlers) eventQuery(ctx context.Context, f *client.EventFilter) (outbox.Query, error) {
+func (s *Handlers) eventQuery(ctx context.Context, f *client.EventFilter) (operator.Query, error) {
 	if err := access.CheckSearch(ctx, f.ErrorText+f.Tenant, access.ViewEvents); err != nil {
-		return outbox.Query{}, err
+		return operator.Query{}, err
 	}
 	return (&ops.Handlers{Deps: s.Deps, Snapshots: s.Snapshots}).EventQuery(ctx, f)
 }

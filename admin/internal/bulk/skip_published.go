@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -16,7 +17,7 @@ const maxSkipSample = 10_000
 // A skipSample holds the seqs of the first events that a skip has selected.
 type skipSample []int64
 
-func (s *skipSample) add(c outbox.Selected) {
+func (s *skipSample) add(c operator.Selected) {
 	if len(*s) < maxSkipSample {
 		*s = append(*s, c.Seq)
 	}

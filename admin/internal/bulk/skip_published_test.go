@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -28,13 +29,13 @@ func TestSkipWarnsOnlyOfPublishedEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 1)
-	var copied outbox.Selected
+	var copied operator.Selected
 	if err := env.Pool.QueryRow(t.Context(), `select seq from mesh.outbox`).Scan(&copied.Seq); err != nil {
 		t.Fatal(err)
 	}
 	expect("no event", 0)
 	written, _ := env.Row(env.Write(meshtest.Event("stock"))[0].Row.ID)
-	sample.add(outbox.Selected{Seq: written.Seq})
+	sample.add(operator.Selected{Seq: written.Seq})
 	expect("a written event", 0)
 	sample.add(copied)
 	expect("also a published event", 1)

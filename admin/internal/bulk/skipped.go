@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -81,7 +82,7 @@ func (s *Handlers) ListJobEvents(ctx context.Context, r handler.In[client.ListJo
 }
 
 func (s *Handlers) describeJobEvent(ctx context.Context, e *client.JobEvent) error {
-	row, _, err := s.Schema.Get(ctx, s.DB, e.Id)
+	row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, e.Id)
 	if errors.Is(err, outbox.ErrNotFound) {
 		return nil
 	}
@@ -164,7 +165,7 @@ func (s *Handlers) ListSkips(ctx context.Context, r handler.In[client.ListSkipsP
 	}
 	generations := map[uuid.UUID]int{} // of the events that no job has claimed so far
 	beyond := 0
-	err = s.Operator.Select(ctx, outbox.OpReplay, query, func(e outbox.Selected) error {
+	err = s.Operator.Select(ctx, operator.OpReplay, query, func(e operator.Selected) error {
 		if len(generations) == maxAttributed {
 			beyond++
 			return nil

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/webhooks/endpoints"
@@ -24,7 +25,7 @@ import (
 // unreached collects what a bulk action on events does not stop, although its user may think so.
 type unreached struct {
 	snap  snapshot.Snapshot
-	query outbox.Query // zero unless a filter selects waiting events
+	query operator.Query // zero unless a filter selects waiting events
 
 	registered []published.Subscriber
 	uncopied   published.Uncopied
@@ -80,7 +81,7 @@ func (s *Handlers) findUnreached(ctx context.Context, kind client.JobKind, f *cl
 }
 
 // note takes a selected event.
-func (u *unreached) note(c outbox.Selected) {
+func (u *unreached) note(c operator.Selected) {
 	u.consumers[c.Consumer] = true
 	u.sample.add(c)
 	if _, runs := u.running[c.ID]; runs {
@@ -129,11 +130,11 @@ func (s *Handlers) noteScheduled(ctx context.Context, u *unreached) error {
 	return nil
 }
 
-// maxFilterValues is the most values that a list of an [outbox.Query] may have.
+// maxFilterValues is the most values that a list of an [operator.Query] may have.
 const maxFilterValues = 100
 
-func (s *Handlers) countScheduled(ctx context.Context, q outbox.Query, ofConsumer func(string) bool) (n int, err error) {
-	counts, err := s.Schema.CountStates(ctx, s.DB, q)
+func (s *Handlers) countScheduled(ctx context.Context, q operator.Query, ofConsumer func(string) bool) (n int, err error) {
+	counts, err := operator.Schema(s.Schema).CountStates(ctx, s.DB, q)
 	for _, c := range counts.Counts {
 		if ofConsumer(c.Consumer) {
 			n += c.Events

@@ -86,7 +86,7 @@ func TestStorageIsBounded(t *testing.T) {
 func TestMigrationLetsExistingAdminRolesRecord(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
-	migration, err := os.ReadFile("../../../outbox/migrations/0018_charts.up.sql")
+	migration, err := os.ReadFile("../../../internal/outbox/schema/migrations/0018_charts.up.sql")
 	must(t, err)
 	_, err = s.DB.Pool.Exec(t.Context(), `grant select, update on mesh.outbox to public; `+s.Schema.SQL(string(migration)))
 	must(t, err)

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
@@ -189,7 +190,7 @@ func (h *Handlers) tryLogs(ctx context.Context, ts *trials) error {
 
 func (h *Handlers) read(ctx context.Context, fn func(pgx.Tx) error) error {
 	return pgx.BeginTxFunc(ctx, h.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
-		missing, err := h.Schema.MissingIndexes(ctx, tx)
+		missing, err := operator.Schema(h.Schema).MissingIndexes(ctx, tx)
 		if err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
@@ -282,8 +283,8 @@ func (x *erasure) eraseDerived(ctx context.Context) error {
 
 func (x *erasure) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
 
-func (x *erasure) operator() outbox.Operator {
-	return outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}
+func (x *erasure) operator() operator.Operator {
+	return operator.Operator{DB: x.DB, Mesh: x.Mesh, Schema: operator.Schema(x.Schema)}
 }
 
 // addEvent records an event or command of the aggregate, and the subscriptions that receive it.
@@ -334,9 +335,9 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	}
 	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
-			_, err = x.operator().Skip(flowstate.ClearingAway(ctx), id, outbox.Action{By: x.By})
+			_, err = x.operator().Skip(flowstate.ClearingAway(ctx), id, operator.Action{By: x.By})
 		}
-		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError means that the event has settled since the search
+		if err != nil && !errors.As(err, new(*operator.StateError)) { // a StateError means that the event has settled since the search
 			return err
 		}
 		tag, err := x.db().Exec(ctx, x.Schema.SQL(eraseRow), id)
@@ -366,7 +367,7 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 		return err
 	}
 	for _, id := range ids {
-		row, _, err := x.Schema.Get(ctx, x.DB, id)
+		row, _, err := operator.Schema(x.Schema).Get(ctx, x.DB, id)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
@@ -24,7 +25,7 @@ func (s *Handlers) explainer(ctx context.Context) func() *snapshot.Explainer {
 
 // obstacleOf looks at the flow's request, which may be nil, and then at the subscriber that runs the flow. Only the
 // latter can make a flow overdue.
-func obstacleOf(f *flowstate.Flow, overdue bool, sent *outbox.Row, x func() *snapshot.Explainer) obstacle {
+func obstacleOf(f *flowstate.Flow, overdue bool, sent *store.Row, x func() *snapshot.Explainer) obstacle {
 	if f.State != flowstate.Running && f.State != flowstate.Undoing {
 		return obstacle{}
 	}
@@ -42,7 +43,7 @@ func obstacleOf(f *flowstate.Flow, overdue bool, sent *outbox.Row, x func() *sna
 	return obstacle{why: why}
 }
 
-func obstacleOfRequest(f *flowstate.Flow, sent *outbox.Row, x *snapshot.Explainer) obstacle {
+func obstacleOfRequest(f *flowstate.Flow, sent *store.Row, x *snapshot.Explainer) obstacle {
 	subject := "Its request to " + sent.Consumer
 	if f.State == flowstate.Undoing {
 		subject = "Its undo at " + sent.Consumer

@@ -8,12 +8,14 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // requests holds the latest event that each flow has sent for its current step, by the step's key.
-type requests map[string]*outbox.Row
+type requests map[string]*store.Row
 
 func (s *Handlers) requests(ctx context.Context, flows ...flowstore.Row) (requests, error) {
 	var like []mesh.Event
@@ -22,7 +24,7 @@ func (s *Handlers) requests(ctx context.Context, flows ...flowstore.Row) (reques
 			like = append(like, e)
 		}
 	}
-	rows, err := s.Schema.FlowRequests(ctx, s.DB, like)
+	rows, err := operator.Schema(s.Schema).FlowRequests(ctx, s.DB, like)
 	sent := requests{}
 	for i := range rows {
 		sent[rows[i].Headers[flowstate.HeaderKey]] = &rows[i]
@@ -31,7 +33,7 @@ func (s *Handlers) requests(ctx context.Context, flows ...flowstore.Row) (reques
 }
 
 // of returns a flow's request, or nil.
-func (r requests) of(f *flowstate.Flow) *outbox.Row {
+func (r requests) of(f *flowstate.Flow) *store.Row {
 	if e, waits := awaited(f); waits {
 		return r[e.Headers[flowstate.HeaderKey]]
 	}
@@ -52,7 +54,7 @@ func awaited(f *flowstate.Flow) (e mesh.Event, waits bool) {
 	return e, step.Status == flowstate.StepWaiting || step.Status == flowstate.StepUndoing
 }
 
-func requestOf(r *outbox.Row, problem string) *client.FlowRequest {
+func requestOf(r *store.Row, problem string) *client.FlowRequest {
 	q := &client.FlowRequest{EventId: r.ID}
 	switch {
 	case r.Status == outbox.StatusDispatched:
@@ -95,8 +97,8 @@ func (s *Handlers) replayRequest(ctx context.Context, f *flowstore.Row, a flowst
 	if sent == nil || sent.Status != outbox.StatusFailed {
 		return false, err
 	}
-	_, err = s.Operator.Replay(ctx, sent.ID, outbox.Action{By: a.Actor, Reason: a.Reason})
-	if errors.As(err, new(*outbox.StateError)) { // the event has been settled meanwhile, or its consumer has no owner
+	_, err = s.Operator.Replay(ctx, sent.ID, operator.Action{By: a.Actor, Reason: a.Reason})
+	if errors.As(err, new(*operator.StateError)) { // the event has been settled meanwhile, or its consumer has no owner
 		return false, nil
 	}
 	return err == nil, err

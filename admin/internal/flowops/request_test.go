@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
 func TestAdviceOnHandledRequestFollowsTheFlowsProblem(t *testing.T) {
 	t.Parallel()
-	handled := &outbox.Row{Status: outbox.StatusDispatched}
+	handled := &store.Row{Status: outbox.StatusDispatched}
 	for problem, want := range map[string]string{
 		"":                     "its answer has not arrived",
 		flowstate.UndoTimedOut: "its answer has not arrived",

@@ -2,6 +2,7 @@ package handler
 
 import (
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -17,6 +18,6 @@ func OriginalID(e *mesh.Event) string {
 
 // IsRouted reports whether a row is a copy that a webhook router has passed on to the endpoints' queues. Such a row tells
 // a user nothing, so lists and traces leave it out.
-func IsRouted(r *outbox.Row) bool {
+func IsRouted(r *store.Row) bool {
 	return r.Status == outbox.StatusDispatched && taps.IsConsumerOf(r.Consumer, hookstream.RouterTap)
 }

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
@@ -27,7 +28,7 @@ type Deps struct {
 	Schema        outbox.Schema
 	Outbox        *bucket.OwnOutbox
 	Mesh          *mesh.Mesh
-	Operator      outbox.Operator
+	Operator      operator.Operator
 	Sagas         saga.Operator
 	Failures      *view.View
 	Commands      command.Commands

@@ -9,17 +9,17 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/hookqueue"
-	"jetmesh/outbox"
 )
 
 // OwnSources returns the source ids of this server's outbox, the current one first.
 func (s *Deps) OwnSources(ctx context.Context) ([]string, error) {
-	state, err := s.Schema.State(ctx, s.DB)
+	state, err := operator.Schema(s.Schema).State(ctx, s.DB)
 	if err != nil {
 		return nil, err
 	}
-	sources, err := s.Schema.Sources(ctx, s.DB)
+	sources, err := operator.Schema(s.Schema).Sources(ctx, s.DB)
 	return append([]string{state.Source}, sources.Former...), err
 }
 
@@ -71,17 +71,17 @@ func (s *Deps) Relay(ctx context.Context) (client.Relay, error) {
 
 // A Database is the pool, or a stand-in that runs all reads in one transaction.
 type Database interface {
-	outbox.Querier
-	outbox.SnapshotBeginner
+	operator.Querier
+	operator.SnapshotBeginner
 }
 
 // RelayAndBacklog also returns the backlog from which it took the figures.
-func (s *Deps) RelayAndBacklog(ctx context.Context, db Database) (relay client.Relay, b outbox.Backlog, err error) {
-	state, err := s.Schema.State(ctx, db)
+func (s *Deps) RelayAndBacklog(ctx context.Context, db Database) (relay client.Relay, b operator.Backlog, err error) {
+	state, err := operator.Schema(s.Schema).State(ctx, db)
 	if err != nil {
 		return relay, b, err
 	}
-	b, err = s.Schema.Backlog(ctx, db)
+	b, err = operator.Schema(s.Schema).Backlog(ctx, db)
 	if err != nil {
 		return relay, b, err
 	}

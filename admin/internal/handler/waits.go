@@ -4,16 +4,17 @@ import (
 	"context"
 
 	"jetmesh/internal/eventstate"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 )
 
 // Waits returns why rows wait for another run, by their seq.
 func (d *Deps) Waits(ctx context.Context, seqs []int64) (map[int64]eventstate.StoredWait, error) {
-	return d.Schema.Waits(ctx, d.DB, seqs)
+	return operator.Schema(d.Schema).Waits(ctx, d.DB, seqs)
 }
 
 // Unsettled returns the seqs of the rows that may run again.
-func Unsettled(rows []outbox.Row) (seqs []int64) {
+func Unsettled(rows []store.Row) (seqs []int64) {
 	for i := range rows {
 		state := eventstate.Of(rows[i].Status, rows[i].NextRetryAt != nil, false)
 		if state == eventstate.Waiting || state == eventstate.Retrying {

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/erase"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/outbox"
 )
@@ -27,7 +28,7 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 		return nil, nil
 	}
 	e := *doc.Erasure
-	request := erase.Request{DB: w.operator.DB, Mesh: w.Bucket.Mesh, Schema: w.operator.Schema,
+	request := erase.Request{DB: w.operator.DB, Mesh: w.Bucket.Mesh, Schema: outbox.Schema(w.operator.Schema),
 		Tenant: e.Tenant, By: doc.By, Reason: doc.Reason, SkipUnfinished: e.SkipUnfinished, DryRun: e.DryRun}
 	var report erase.Report
 	var failure error
@@ -42,7 +43,7 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 			report.NotReached, failure = request.AppendKeptSamples(ctx, report.NotReached)
 		}
 		refused := errors.Is(failure, erase.ErrUnfinished) || errors.Is(failure, erase.ErrNewerWork) || errors.Is(failure, erase.ErrSeveralTenants)
-		if failure == nil || refused || errors.Is(failure, outbox.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
+		if failure == nil || refused || errors.Is(failure, operator.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
 			return nil
 		}
 		if isPermanent(failure) {

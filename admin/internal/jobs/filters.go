@@ -6,9 +6,9 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // CheckWanted refuses to resend an event that an endpoint would drop, and count as handled.
@@ -16,7 +16,7 @@ func CheckWanted(e *endpoints.Endpoint, event *mesh.Event) error {
 	if e.Owner || e.Wants(event) {
 		return nil
 	}
-	return &outbox.StateError{Op: outbox.OpReplay, EventID: event.ID, Reason: e.WhyNot(event)}
+	return &operator.StateError{Op: operator.OpReplay, EventID: event.ID, Reason: e.WhyNot(event)}
 }
 
 // CheckLetterWanted is [CheckWanted] for a dead letter. It leaves a letter that is missing, malformed or of no endpoint to

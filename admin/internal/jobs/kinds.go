@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -29,10 +30,10 @@ const (
 
 // Kinds maps each kind of job to its operation. Replays to a webhook endpoint are handled separately.
 var Kinds = map[client.JobKind]targetOperation{
-	client.ReplayEvents:       {Event: outbox.OpReplay},
-	client.SkipEvents:         {Event: outbox.OpSkip},
-	client.FailEvents:         {Event: outbox.OpFail},
-	client.DispatchEvents:     {Event: outbox.OpDispatch},
+	client.ReplayEvents:       {Event: operator.OpReplay},
+	client.SkipEvents:         {Event: operator.OpSkip},
+	client.FailEvents:         {Event: operator.OpFail},
+	client.DispatchEvents:     {Event: operator.OpDispatch},
 	client.ReplayCommands:     {Command: command.OpReplay},
 	client.SkipCommands:       {Command: command.OpSkip},
 	client.FailCommands:       {Command: command.OpFail},
@@ -73,12 +74,12 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 		}
 	}
 	kind := Kinds[client.JobKind(doc.Kind)]
-	a := outbox.Action{By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage}
+	a := operator.Action{By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage}
 	switch {
 	case doc.Kind == string(client.ReplayWebhooks):
 		return j.redeliver(ctx, doc, targets, a)
 	case kind.Event != "":
-		list := make([]outbox.Target, len(allowed))
+		list := make([]operator.Target, len(allowed))
 		for i, at := range allowed {
 			list[i] = targets[at].OutboxTarget()
 		}
@@ -110,8 +111,8 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 }
 
 // OutboxTarget converts the target for package outbox.
-func (t Target) OutboxTarget() outbox.Target {
-	return outbox.Target{ID: t.ID, Generation: t.Generation}
+func (t Target) OutboxTarget() operator.Target {
+	return operator.Target{ID: t.ID, Generation: t.Generation}
 }
 
 // PermissionError returns an error if the job's token may not act on the target.
@@ -129,7 +130,7 @@ func (t Target) PermissionError() error {
 
 // replayDead replays a dead letter. A missing letter counts as a success if its failure record shows that this job
 // replayed it.
-func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) error {
+func (j *Runner) replayDead(ctx context.Context, t Target, a operator.Action) error {
 	if err := t.CheckWanted(ctx, j.Bucket.Mesh); err != nil {
 		return err
 	}
@@ -164,7 +165,7 @@ func (j *Runner) checkNotSkipped(ctx context.Context, t Target) error {
 	}
 	rec, _, err := engine.Of(j.Bucket.Mesh).Ledger.Record(ctx, t.Subscription, t.ID)
 	if rec != nil && rec.Status == meshtype.RecordSkipped {
-		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}
+		return &operator.StateError{Op: operator.OpReplay, EventID: t.ID, Status: rec.Status}
 	}
 	return err
 }
@@ -172,7 +173,7 @@ func (j *Runner) checkNotSkipped(ctx context.Context, t Target) error {
 // isRefusal reports whether an error rejects the target itself, so that a retry would not help.
 func isRefusal(err error) bool {
 	denied := (*problem.Problem)(nil)
-	return outbox.Refused(err) || command.Refused(err) || errors.Is(err, meshtype.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
+	return operator.Refused(err) || command.Refused(err) || errors.Is(err, meshtype.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
 }
 
 // refusalOf returns why the job has refused a target.

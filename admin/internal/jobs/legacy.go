@@ -10,8 +10,8 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // legacyRecheckInterval is how long a server waits before it reconsiders a job that it has declined.
@@ -32,7 +32,7 @@ func (j *Runner) shouldClaimLegacy(ctx context.Context, doc Job, own bucket.Outb
 	if err != nil {
 		return false, err
 	}
-	if slices.ContainsFunc(rows, func(r outbox.Selected) bool { return r.Seq > 0 }) {
+	if slices.ContainsFunc(rows, func(r operator.Selected) bool { return r.Seq > 0 }) {
 		return true, nil
 	}
 	passed, err := j.decline(ctx, doc.ID, own)

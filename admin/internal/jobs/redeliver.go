@@ -5,16 +5,16 @@ import (
 	"errors"
 
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/webhook"
 )
 
 // redeliver sends targets to their webhook endpoint in order. After a temporary error, it leaves the remaining targets
 // for the next attempt.
-func (j *Runner) redeliver(ctx context.Context, doc Job, targets []Target, a outbox.Action) []error {
+func (j *Runner) redeliver(ctx context.Context, doc Job, targets []Target, a operator.Action) []error {
 	errs := make([]error, len(targets))
 	for i, t := range targets {
 		if i > 0 && errs[i-1] != nil && !isRefusal(errs[i-1]) {
@@ -37,7 +37,7 @@ func (j *Runner) refuseIfPermanent(ctx context.Context, doc Job, t Target, err e
 	}
 	st, stateErr := webhook.NewStates(j.Bucket.Mesh).Get(ctx, t.Subscription, endpoints.StateKey)
 	if doc.Tenant != "" || stateErr == nil && (st.Disabled || !st.FailingSince.IsZero()) {
-		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint's queue is full: replay again when it has caught up"}
+		return &operator.StateError{Op: operator.OpReplay, EventID: t.ID, Reason: "the endpoint's queue is full: replay again when it has caught up"}
 	}
 	return err
 }
@@ -48,7 +48,7 @@ func (j *Runner) refuseIfRemoved(ctx context.Context, t Target) error {
 	id, _ := endpoints.IDOf(t.Subscription)
 	switch _, err := endpoints.NewRegistry(j.Bucket.Mesh).Get(ctx, id); {
 	case errors.Is(err, endpoints.ErrNotFound):
-		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
+		return &operator.StateError{Op: operator.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
 	case err != nil:
 		return err
 	}

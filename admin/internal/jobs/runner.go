@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -35,7 +36,7 @@ type Runner struct {
 	Bucket   bucket.Bucket
 	Outbox   *bucket.OwnOutbox
 	log      zerolog.Logger
-	operator outbox.Operator
+	operator operator.Operator
 	commands command.Commands
 	tokens   *access.Tokens
 	failures *failureTracker
@@ -75,10 +76,10 @@ const (
 )
 
 // NewRunner returns a Runner. Call [Runner.TrackFailures] before reading the outcomes of replays.
-func NewRunner(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *access.Tokens, log zerolog.Logger) *Runner {
+func NewRunner(m *mesh.Mesh, operator operator.Operator, commands command.Commands, tokens *access.Tokens, log zerolog.Logger) *Runner {
 	return &Runner{
 		Bucket: bucket.New(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), Lease: 10 * time.Second,
-		Outbox: bucket.NewOwnOutbox(operator.DB, operator.Schema), declined: map[string]time.Time{},
+		Outbox: bucket.NewOwnOutbox(operator.DB, outbox.Schema(operator.Schema)), declined: map[string]time.Time{},
 		wake: make(chan struct{}, 1), heartbeats: map[string]heartbeat{}, running: map[string]bool{},
 		Sleep: func(ctx context.Context, d time.Duration) {
 			retry.Sleep(ctx, d)

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 // SkipsEvents reports whether the job keeps a list of its events. Only a skip can be taken back, and the lists of all
@@ -48,7 +48,7 @@ func (j *Job) lifeOf(c *Chunk) time.Duration {
 
 // Skipped returns the events of chunk n that a job has skipped, in their generations after the skip. There are none if
 // the chunk has expired, or was stored without a list.
-func (j *Runner) Skipped(ctx context.Context, doc Job, n int) (list []outbox.Target, err error) {
+func (j *Runner) Skipped(ctx context.Context, doc Job, n int) (list []operator.Target, err error) {
 	var chunk Chunk
 	if _, _, err := j.Get(ctx, ChunkKey(Key(doc.ID), n), &chunk); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (j *Runner) Skipped(ctx context.Context, doc Job, n int) (list []outbox.Tar
 		if size <= 0 {
 			break
 		}
-		list = append(list, outbox.Target{ID: uuid.UUID(rest[:idBytes]).String(), Generation: int(generation)})
+		list = append(list, operator.Target{ID: uuid.UUID(rest[:idBytes]).String(), Generation: int(generation)})
 		rest = rest[idBytes+size:]
 	}
 	return list, nil

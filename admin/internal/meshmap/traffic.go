@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -78,7 +79,7 @@ from {{schema}}.topic t where t.published > t.purged order by 1 limit $2`
 func readTraffic(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema, most limits) (client.Traffic, error) {
 	t := client.Traffic{WindowSeconds: int(window.Seconds())}
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
-		missing, err := schema.MissingIndexes(ctx, tx)
+		missing, err := operator.Schema(schema).MissingIndexes(ctx, tx)
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -38,9 +39,9 @@ func (s *Handlers) CancelRunAndSkip(ctx context.Context, r handler.In[client.Can
 	if err != nil {
 		return handler.Out{}, err
 	}
-	row, _, err := s.Schema.Get(ctx, s.DB, r.Id)
+	row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, r.Id)
 	if err == nil && row.Status != outbox.StatusSkipped {
-		_, _, err = s.decideEvent(ctx, r.Id, "", outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
+		_, _, err = s.decideEvent(ctx, r.Id, "", operator.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	}
 	if err != nil {
 		return handler.Out{}, err

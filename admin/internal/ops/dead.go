@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
-	"jetmesh/outbox"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
 )
@@ -72,7 +72,7 @@ func (s *Handlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.Rep
 	if err := jobs.CheckLetterWanted(ctx, s.Mesh, uint64(r.Seq)); err != nil {
 		return handler.Out{}, err
 	}
-	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})
+	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), operator.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})
 	if err != nil {
 		return handler.Out{}, err
 	}

@@ -15,7 +15,9 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
@@ -37,7 +39,7 @@ func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEvent
 		return handler.Out{}, err
 	}
 	q.LatestFailed = p.Sort == "failed"
-	page, err := s.findEvents(ctx, q, s.payloadMatcher(ctx, p.PayloadText), cmp.Or(p.Limit, outbox.DefaultLimit), p.Cursor)
+	page, err := s.findEvents(ctx, q, s.payloadMatcher(ctx, p.PayloadText), cmp.Or(p.Limit, operator.DefaultLimit), p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -49,17 +51,17 @@ func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEvent
 const maxPageReads = 16
 
 // findEvents returns a page without the routers' handled copies, unless the query names consumers or a key. match may be nil.
-func (s *Handlers) findEvents(ctx context.Context, q outbox.Query, match func(*mesh.Event) bool, limit int, cursor string) (page outbox.Page, err error) {
-	var rows []outbox.Row
+func (s *Handlers) findEvents(ctx context.Context, q operator.Query, match func(*mesh.Event) bool, limit int, cursor string) (page operator.Page, err error) {
+	var rows []store.Row
 	for range maxPageReads {
 		if match != nil {
-			page, err = s.Schema.FindByPayload(ctx, s.DB, q, match, limit, cursor)
+			page, err = operator.Schema(s.Schema).FindByPayload(ctx, s.DB, q, match, limit, cursor)
 		} else {
-			page, err = s.Schema.Find(ctx, s.DB, q, limit-len(rows), cursor)
+			page, err = operator.Schema(s.Schema).Find(ctx, s.DB, q, limit-len(rows), cursor)
 		}
 		read := len(page.Items)
 		if len(q.Consumers) == 0 && q.IdempotencyKey == "" {
-			page.Items = slices.DeleteFunc(page.Items, func(r outbox.Row) bool { return handler.IsRouted(&r) })
+			page.Items = slices.DeleteFunc(page.Items, func(r store.Row) bool { return handler.IsRouted(&r) })
 		}
 		rows = append(rows, page.Items...)
 		cursor = page.NextCursor
@@ -105,10 +107,10 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		return handler.Out{}, err
 	}
 	written := all[0]
-	body := client.EventEnqueued{Record: EventDetailOf(eventOf(&written.Row), &written.Row), Existing: written.Existed, Differs: written.Differs}
+	body := client.EventEnqueued{Record: EventDetailOf(eventOf((*store.Row)(&written.Row)), (*store.Row)(&written.Row)), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
 	if written.Existed && written.Row.Status == outbox.StatusScheduled {
-		return handler.Out{ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
+		return handler.Out{ETag: handler.ETag(operator.Version(store.Row(written.Row), nil)), Body: body}, nil
 	}
 	if written.Existed {
 		// Return the existing event in full, with the ETag that an action on it needs.
@@ -119,7 +121,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		body.Record = detail
 		return handler.Out{ETag: tag, Body: body}, nil
 	}
-	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(operator.Version(store.Row(written.Row), nil)), Body: body}, nil
 }
 
 // GetEvent returns one event with its payload, attempts and failure records.
@@ -143,7 +145,7 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	row, attempts, rec, err := s.Operator.Get(optional, id)
 	if err != nil && problem.Outage(err) != nil {
 		incomplete = append(incomplete, "the latest failure records")
-		row, attempts, err = s.Schema.Get(ctx, s.DB, id)
+		row, attempts, err = operator.Schema(s.Schema).Get(ctx, s.DB, id)
 	}
 	if err != nil {
 		return client.EventDetail{}, "", err
@@ -181,7 +183,7 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	if incomplete != nil { // no ETag: one built without the failure record would never match
 		return d, "", nil
 	}
-	return d, handler.ETag(outbox.Version(row, rec)), nil
+	return d, handler.ETag(operator.Version(row, rec)), nil
 }
 
 // failureRecords returns an event's failure records: the owner's, which the caller has just read, and the other
@@ -202,11 +204,11 @@ func (s *Handlers) failureRecords(id string, owner *meshtype.Record) []client.Fa
 
 // decideEvent applies op (replay, skip…) to an event if its ETag matches If-Match. It returns the event and its new
 // ETag.
-func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
-	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
+func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a operator.Action,
+	op func(context.Context, string, operator.Action) (store.Row, error)) (client.EventDetail, string, error) {
 	a.By = access.ActorOf(ctx).Name
 	if access.CheckConsumer(ctx, command.BridgeConsumer) != nil { // the caller may not act on every consumer's events, so check this one's
-		row, _, err := s.Schema.Get(ctx, s.DB, id)
+		row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, id)
 		if err == nil {
 			err = access.CheckConsumer(ctx, row.Consumer)
 		}
@@ -225,7 +227,7 @@ func (s *Handlers) decideEvent(ctx context.Context, id, ifMatch string, a outbox
 
 // FailEvent marks an event as failed, as if its handler had failed.
 func (s *Handlers) FailEvent(ctx context.Context, r handler.In[client.FailEventParams, client.FailAction]) (handler.Out, error) {
-	a := outbox.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
+	a := operator.Action{Reason: r.Body.Reason, ErrorCode: r.Body.ErrorCode, ErrorMessage: r.Body.ErrorMessage}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Fail)
 	if err != nil {
 		return handler.Out{}, err
@@ -235,7 +237,7 @@ func (s *Handlers) FailEvent(ctx context.Context, r handler.In[client.FailEventP
 
 // DispatchEvent marks an event as handled.
 func (s *Handlers) DispatchEvent(ctx context.Context, r handler.In[client.DispatchEventParams, client.Action]) (handler.Out, error) {
-	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
+	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, operator.Action{Reason: r.Body.Reason}, s.Operator.Dispatch)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -244,7 +246,7 @@ func (s *Handlers) DispatchEvent(ctx context.Context, r handler.In[client.Dispat
 
 // ReplayEvent delivers a failed or skipped event again.
 func (s *Handlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEventParams, client.ReplayAction]) (handler.Out, error) {
-	a := outbox.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
+	a := operator.Action{Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries}
 	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, a, s.Operator.Replay)
 	if err != nil {
 		return handler.Out{}, err
@@ -254,14 +256,14 @@ func (s *Handlers) ReplayEvent(ctx context.Context, r handler.In[client.ReplayEv
 
 // SkipEvent marks an event as skipped.
 func (s *Handlers) SkipEvent(ctx context.Context, r handler.In[client.SkipEventParams, client.Action]) (handler.Out, error) {
-	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, outbox.Action{Reason: r.Body.Reason}, s.Operator.Skip)
+	body, tag, err := s.decideEvent(ctx, r.Id, r.Params.IfMatch, operator.Action{Reason: r.Body.Reason}, s.Operator.Skip)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	return handler.Out{ETag: tag, Body: body}, nil
 }
 
-func eventOf(r *outbox.Row) client.Event {
+func eventOf(r *store.Row) client.Event {
 	message, _ := render.SplitStack(r.ErrorMessage) // drop a panic's stack trace here: the attempt shows it
 	e := client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
@@ -277,12 +279,12 @@ func eventOf(r *outbox.Row) client.Event {
 }
 
 // stateAtRest returns the state of a row on which no handler runs.
-func stateAtRest(r *outbox.Row) client.EventState {
+func stateAtRest(r *store.Row) client.EventState {
 	return client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, false))
 }
 
 // EventDetailOf adds to an event the payload and headers of its row.
-func EventDetailOf(e client.Event, r *outbox.Row) client.EventDetail {
+func EventDetailOf(e client.Event, r *store.Row) client.EventDetail {
 	d := client.EventDetail{
 		Id: e.Id, Consumer: e.Consumer, EventType: e.EventType, AggregateType: e.AggregateType, AggregateId: e.AggregateId, IdempotencyKey: e.IdempotencyKey,
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,

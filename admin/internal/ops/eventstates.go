@@ -13,7 +13,9 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -35,16 +37,16 @@ func (s *Handlers) eventReader(ctx context.Context) eventReader {
 }
 
 // EventQuery converts the filter of a bulk request. It selects the events that a list with that filter has.
-func (s *Handlers) EventQuery(ctx context.Context, f *client.EventFilter) (outbox.Query, error) {
+func (s *Handlers) EventQuery(ctx context.Context, f *client.EventFilter) (operator.Query, error) {
 	return s.eventReader(ctx).query(f)
 }
 
-func (r eventReader) query(f *client.EventFilter) (outbox.Query, error) {
+func (r eventReader) query(f *client.EventFilter) (operator.Query, error) {
 	consumers, err := access.Narrow(r.ctx, f.Consumer...)
 	if err != nil {
-		return outbox.Query{}, err
+		return operator.Query{}, err
 	}
-	q := outbox.Query{
+	q := operator.Query{
 		Statuses: f.Status, States: f.State, Consumers: consumers, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, Tenant: f.Tenant, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		WrittenFrom: f.WrittenFrom, WrittenTo: f.WrittenTo,
@@ -67,7 +69,7 @@ func (s *Handlers) checkTenantFilter(ctx context.Context, tenant string) error {
 
 // describeAll is describe, and adds the times at which the copies among the rows were published, and the waits that
 // the rows have.
-func (r eventReader) describeAll(rows ...outbox.Row) ([]client.Event, error) {
+func (r eventReader) describeAll(rows ...store.Row) ([]client.Event, error) {
 	var copies []string
 	for i := range rows {
 		if published.IDOf(&rows[i].Event) != "" {
@@ -85,7 +87,7 @@ func (r eventReader) describeAll(rows ...outbox.Row) ([]client.Event, error) {
 }
 
 // describe converts a row, with its present state.
-func (r eventReader) describe(row *outbox.Row, wait eventstate.StoredWait) client.Event {
+func (r eventReader) describe(row *store.Row, wait eventstate.StoredWait) client.Event {
 	e := eventOf(row)
 	if row.Status != outbox.StatusScheduled {
 		e.MaxRetries = r.Failures.Retries(row.Consumer, row.MaxRetries)
@@ -97,7 +99,7 @@ func (r eventReader) describe(row *outbox.Row, wait eventstate.StoredWait) clien
 	return e
 }
 
-func (r eventReader) explain(row *outbox.Row, wait eventstate.StoredWait) (client.EventState, client.RunningHandler, client.WaitReason) {
+func (r eventReader) explain(row *store.Row, wait eventstate.StoredWait) (client.EventState, client.RunningHandler, client.WaitReason) {
 	switch row.Status {
 	case outbox.StatusPending, outbox.StatusDispatching, outbox.StatusFailed:
 		return r.explainer().Explain(row, wait)
@@ -118,7 +120,7 @@ func (s *Handlers) CountEvents(ctx context.Context, in handler.In[client.CountEv
 		return handler.Out{}, err
 	}
 	q.Running = subview.RunningIDs(r.snap().Runs)
-	counts, err := s.Schema.CountStates(ctx, s.DB, q)
+	counts, err := operator.Schema(s.Schema).CountStates(ctx, s.DB, q)
 	if err != nil {
 		return handler.Out{}, err
 	}

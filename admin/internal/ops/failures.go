@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 	"jetmesh/webhook"
 )
 
@@ -28,7 +28,7 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 	if err != nil {
 		return handler.Out{}, err
 	}
-	rows, err := s.Schema.FailureSummary(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, Among: among})
+	rows, err := operator.Schema(s.Schema).FailureSummary(ctx, s.DB, operator.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, Among: among})
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -78,7 +78,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 	if err != nil {
 		return handler.Out{}, err
 	}
-	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
+	rows, more, err := operator.Schema(s.Schema).FailureGroups(ctx, s.DB, operator.GroupFilter{
 		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx),
 		Among: among, CountReplaced: true,
 	})
@@ -104,8 +104,8 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 	slices.SortStableFunc(answer.Groups, func(a, b client.FailureGroup) int {
 		return cmp.Or(b.Exhausted-a.Exhausted, b.Total-a.Total, strings.Compare(a.Subscription, b.Subscription), strings.Compare(a.Fingerprint, b.Fingerprint))
 	})
-	if len(answer.Groups) > outbox.GroupsMost {
-		answer.Groups = answer.Groups[:outbox.GroupsMost]
+	if len(answer.Groups) > operator.GroupsMost {
+		answer.Groups = answer.Groups[:operator.GroupsMost]
 		answer.More = true
 	}
 	for i := range answer.Groups {
@@ -115,7 +115,7 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 }
 
 // GroupOfRows converts a group of failed rows for a response. source is the id of their outbox.
-func GroupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
+func GroupOfRows(g *operator.FailureGroup, source string) client.FailureGroup {
 	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed, Planned: g.Planned,

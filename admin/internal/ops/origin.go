@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/operator"
 )
 
 // GetFailureOrigin says whether failures like an event's come from one process or build.
@@ -46,7 +47,7 @@ where o.event_type = $3 and a.error_code = $4 and a.instance <> '' and {{schema}
 order by a.started_at desc limit $6`
 
 func (s *Handlers) sampleRows(ctx context.Context, id string) (subview.FailureSample, error) {
-	row, _, err := s.Schema.Get(ctx, s.DB, id)
+	row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, id)
 	if err != nil {
 		return subview.FailureSample{}, err
 	}

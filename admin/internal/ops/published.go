@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -62,7 +63,7 @@ func (s *Handlers) GetPublishedEvent(ctx context.Context, r handler.In[handler.N
 
 // waitsOfCopies returns why the copies of events wait, by their seq.
 func (s *Handlers) waitsOfCopies(ctx context.Context, events ...published.Event) (map[int64]eventstate.StoredWait, error) {
-	var rows []outbox.Row
+	var rows []store.Row
 	for i := range events {
 		for _, status := range events[i].Subscribers {
 			if row, found := copyOf(&events[i], &status); found && row.ID != "" {
@@ -111,8 +112,8 @@ func (r eventReader) describePublished(e *published.Event, waits map[int64]event
 }
 
 // copyOf returns the columns of a subscriber's copy that decide its state. A copy that is yet to be made is pending.
-func copyOf(e *published.Event, s *published.Status) (_ outbox.Row, found bool) {
-	row := outbox.Row{
+func copyOf(e *published.Event, s *published.Status) (_ store.Row, found bool) {
+	row := store.Row{
 		Event: mesh.Event{ID: s.CopyID, Consumer: s.Consumer, AggregateType: e.AggregateType, AggregateID: e.AggregateID},
 		Seq:   s.CopySeq, Status: cmp.Or(s.CopyStatus, outbox.StatusPending), Held: s.State == published.Held, HeldBy: s.HeldBy,
 	}

@@ -9,9 +9,9 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
-	"jetmesh/outbox"
 )
 
 func (s *Handlers) schedules() recurring.Store {
@@ -23,7 +23,7 @@ func (s *Handlers) ListRecurringEvents(ctx context.Context, r handler.In[client.
 	if r.Params.Cursor != "" && !recurring.ValidName(r.Params.Cursor) {
 		return handler.Out{}, problem.ErrCursor
 	}
-	limit := cmp.Or(r.Params.Limit, outbox.DefaultLimit)
+	limit := cmp.Or(r.Params.Limit, operator.DefaultLimit)
 	list, err := s.schedules().List(ctx, r.Params.Cursor, limit+1)
 	page := client.RecurringEventPage{Items: []client.RecurringEvent{}}
 	if len(list) > limit {

@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,12 +33,12 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 	case strings.TrimSpace(b.Reason) == "":
 		return handler.Out{}, &mesh.FieldError{Field: "reason", Reason: "must say why the event is edited"}
 	}
-	original, _, err := s.Schema.Get(ctx, s.DB, r.Id)
+	original, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, r.Id)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	if access.CarriesCommands(original.Consumer) {
-		return handler.Out{}, &outbox.StateError{Op: outbox.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
+		return handler.Out{}, &operator.StateError{Op: operator.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
 	}
 	if b.ContentType == "" && isJSONDocument(payload) && !json.Valid(original.Payload) && !strings.HasPrefix(original.ContentType, "text/") {
 		return handler.Out{}, &mesh.FieldError{Field: "contentType", Reason: "is missing: the new payload is JSON, but the event is " +
@@ -46,14 +47,14 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 	if payload, err = rawjson.Unmask(payload, original.Payload, s.HiddenFrom(access.ActorOf(ctx))); err != nil {
 		return handler.Out{}, &mesh.FieldError{Field: "payload", Reason: err.Error()}
 	}
-	a := outbox.Action{By: actor.Name, Reason: b.Reason, Match: func(version string) error { return handler.CheckMatch(r.Params.IfMatch, version) }}
-	row, err := s.Operator.Replace(ctx, r.Id, outbox.Edit{Payload: payload, ContentType: b.ContentType, IdempotencyKey: b.IdempotencyKey}, a)
+	a := operator.Action{By: actor.Name, Reason: b.Reason, Match: func(version string) error { return handler.CheckMatch(r.Params.IfMatch, version) }}
+	row, err := s.Operator.Replace(ctx, outbox.New(s.DB).WithSchema(s.Schema).Core(), r.Id, operator.Edit{Payload: payload, ContentType: b.ContentType, IdempotencyKey: b.IdempotencyKey}, a)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	detail := EventDetailOf(eventOf(&row), &row)
 	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
-	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(row, nil)), Body: detail}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(operator.Version(row, nil)), Body: detail}, nil
 }
 
 // isJSONDocument reports whether payload is a JSON object or array. Other short values may be JSON by chance.

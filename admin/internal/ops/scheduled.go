@@ -9,6 +9,8 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
@@ -22,7 +24,7 @@ func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.
 	if err != nil {
 		return handler.Out{}, err
 	}
-	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
+	page, err := operator.Schema(s.Schema).ListScheduled(ctx, s.DB, operator.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, Tenant: p.Tenant, WithoutFlows: p.WithoutFlows, Among: among}, p.Limit, p.Cursor)
 	answer := client.EventPage{Items: []client.Event{}, NextCursor: page.NextCursor}
 	for i := range page.Items {
@@ -60,7 +62,7 @@ func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client
 
 // scheduledEvent reads a scheduled event, and checks that the caller may act on it.
 func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) (client.Event, error) {
-	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: id}, 1, "")
+	page, err := operator.Schema(s.Schema).ListScheduled(ctx, s.DB, operator.ScheduledFilter{ID: id}, 1, "")
 	if err != nil {
 		return client.Event{}, err
 	}
@@ -84,7 +86,7 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) 
 
 // eventStatusOf reports a scheduled event as pending, because clients accept only the known statuses. They can
 // recognize it by notBefore.
-func eventStatusOf(r *outbox.Row) client.EventStatus {
+func eventStatusOf(r *store.Row) client.EventStatus {
 	if r.Status == outbox.StatusScheduled {
 		return outbox.StatusPending
 	}

@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -65,7 +66,7 @@ func (s *Handlers) checkRun(ctx context.Context, run roster.Run) error {
 	if refusal == nil {
 		return refusal
 	}
-	row, _, err := s.Schema.Get(ctx, s.DB, run.EventID)
+	row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, run.EventID)
 	switch {
 	case errors.Is(err, outbox.ErrNotFound):
 		return refusal

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 // The notifier knows an incident by its condition, its subject, and whether it concerns the mesh. The lists have these
@@ -82,7 +82,7 @@ func TestVerdictNamesTheServerThatIsAway(t *testing.T) {
 }
 
 func TestHeldAggregateKeepsItsTextAndIsShownAsWaiting(t *testing.T) {
-	c := heldCauses(&snapshot.Snapshot{Held: []outbox.HeldAggregate{{Head: "1", Consumer: "ledger", AggregateType: "account", AggregateID: "7"}}})[0]
+	c := heldCauses(&snapshot.Snapshot{Held: []operator.HeldAggregate{{Head: "1", Consumer: "ledger", AggregateType: "account", AggregateID: "7"}}})[0]
 	if c.Text != "account/7 is held in ledger." || c.DisplayText != "account/7 is waiting in ledger, behind an exhausted event." {
 		t.Errorf("got %q and %q", c.Text, c.DisplayText)
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
@@ -68,7 +69,7 @@ const aggregateHeld = "aggregate_held"
 
 // heldCauses returns a cause for each consumer with held aggregates, naming the oldest.
 func heldCauses(snap *snapshot.Snapshot) (causes []cause) {
-	byConsumer := map[string][]outbox.HeldAggregate{}
+	byConsumer := map[string][]operator.HeldAggregate{}
 	for _, h := range snap.Held {
 		if h.Head != "" && !h.HeadInProgress { // an aggregate without a head is about to be released
 			byConsumer[h.Consumer] = append(byConsumer[h.Consumer], h)

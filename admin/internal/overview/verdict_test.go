@@ -23,9 +23,9 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
@@ -43,8 +43,8 @@ var causeLiterals = map[string]int{
 func everyCause(t *testing.T, facts *subhealth.Facts) []cause {
 	now := time.Now()
 	snap := &snapshot.Snapshot{
-		At: now, RelayMissedAt: now.Add(-time.Hour), WaitingConsumers: []outbox.WaitingConsumer{{Consumer: "mail"}},
-		Held: []outbox.HeldAggregate{{Head: "1"}}, Blocked: map[string][]meshtype.BlockedKey{"mail": {{}}},
+		At: now, RelayMissedAt: now.Add(-time.Hour), WaitingConsumers: []operator.WaitingConsumer{{Consumer: "mail"}},
+		Held: []operator.HeldAggregate{{Head: "1"}}, Blocked: map[string][]meshtype.BlockedKey{"mail": {{}}},
 	}
 	snap.DeadSagas.Items = slices.Grow(snap.DeadSagas.Items, 1)[:1]
 	for _, condition := range constantsBeside(t, "flows/flowstore", "Dead") {

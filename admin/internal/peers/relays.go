@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/slowlock"
-	"jetmesh/outbox"
 )
 
 const (
@@ -129,7 +129,7 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 		if !ok {
 			continue
 		}
-		recorded := outbox.RecordedOutbox(info.Config.Metadata)
+		recorded := operator.RecordedOutbox(info.Config.Metadata)
 		if registry.HasSuccessor(info) || ownPlace != "" && recorded.Place == ownPlace && p.takeOver(ctx, source, recorded) {
 			dropped[source] = true
 			continue

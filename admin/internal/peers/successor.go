@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/identity"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 // An outbox that was created in the place of a dropped one takes over its name, and ends its alerts. Nothing proves
@@ -28,7 +28,7 @@ func (p *Peers) ownPlace(durables []*jetstream.ConsumerInfo) string {
 	own := p.cfg.Outbox.Last.Load()
 	for _, info := range durables {
 		if own != nil && info.Config.Durable == p.cfg.Mesh.Names.OutcomesDurable(own.Source) {
-			return outbox.RecordedOutbox(info.Config.Metadata).Place
+			return operator.RecordedOutbox(info.Config.Metadata).Place
 		}
 	}
 	return ""
@@ -81,7 +81,7 @@ func (p *Peers) unlist(ctx context.Context, source string, recorded identity.Rec
 		return err
 	}
 	cfg := durable.CachedInfo().Config
-	if outbox.RecordedOutbox(cfg.Metadata) != recorded {
+	if operator.RecordedOutbox(cfg.Metadata) != recorded {
 		return errors.New("a relay has started on a copy of that outbox")
 	}
 	cfg.Metadata[registry.SuccessorKey] = successor

@@ -17,6 +17,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/recurring"
@@ -94,7 +96,7 @@ func Of(err error) *Problem {
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		return p
 	}
-	if state := (*outbox.StateError)(nil); errors.As(err, &state) {
+	if state := (*operator.StateError)(nil); errors.As(err, &state) {
 		p := New(409, CodeTransition, Message(state))
 		p.CurrentStatus = state.Status
 		return p
@@ -193,7 +195,7 @@ func Outage(err error) *Problem {
 	api, denied := (*jetstream.APIError)(nil), (*mesh.PermissionError)(nil)
 	unanswered := (*meshtype.UnansweredError)(nil)
 	op := (*net.OpError)(nil)
-	schema := (*outbox.SchemaError)(nil)
+	schema := (*store.SchemaError)(nil)
 	switch {
 	case errors.As(err, &schema):
 		return New(503, CodeUnavailable, Message(schema))

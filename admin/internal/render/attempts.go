@@ -8,6 +8,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -35,7 +37,7 @@ func SplitStack(text string) (message, stack string) {
 	return message, "goroutine " + stack
 }
 
-func attemptFromRow(a outbox.Attempt) client.Attempt {
+func attemptFromRow(a operator.Attempt) client.Attempt {
 	message, stack := SplitStack(a.ErrorMessage)
 	return client.Attempt{Generation: a.Generation, Attempt: a.Attempt, Instance: a.Instance, StartedAt: a.StartedAt.UTC(), DurationMs: Millis(a.Duration),
 		Outcome: AttemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
@@ -43,7 +45,7 @@ func attemptFromRow(a outbox.Attempt) client.Attempt {
 
 // DeliveryLog returns an event's attempts, oldest first. The log lacks two kinds. The row has the successful attempt, and
 // the owner's failure record has the latest failures of a long outage. owners may be nil.
-func DeliveryLog(r *outbox.Row, attempts []outbox.Attempt, owners *meshtype.Record) []client.Attempt {
+func DeliveryLog(r *store.Row, attempts []operator.Attempt, owners *meshtype.Record) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {
 		log = append(log, attemptFromRow(a))
@@ -91,7 +93,7 @@ func withGaps(list []client.Attempt, failures int) []client.Attempt {
 }
 
 // successfulAttempt builds the successful attempt from the row's columns. It reports false if there is none.
-func successfulAttempt(r *outbox.Row) (client.Attempt, bool) {
+func successfulAttempt(r *store.Row) (client.Attempt, bool) {
 	if r.Status != outbox.StatusDispatched || r.StartedAt == nil || r.Attempt == 0 {
 		return client.Attempt{}, false
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -17,7 +18,7 @@ import (
 const unnamedOperator = "an operator"
 
 // EventMarkedBy returns who marked an event as handled or failed, or "". owners is its owner's failure record, or nil.
-func EventMarkedBy(r *outbox.Row, owners *meshtype.Record) string {
+func EventMarkedBy(r *store.Row, owners *meshtype.Record) string {
 	if owners == nil || owners.Generation != r.Generation || owners.Status != r.Status {
 		return ""
 	}

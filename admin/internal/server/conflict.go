@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/outbox"
+	"jetmesh/internal/outbox/store"
 )
 
 const (
@@ -81,7 +81,7 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 	return &entries[0]
 }
 
-// sameGeneration reports whether no operator has acted on an event since its ETag was read. See [outbox.Version].
-func sameGeneration(ifMatch string, row outbox.Row) bool {
+// sameGeneration reports whether no operator has acted on an event since its ETag was read. See [operator.Version].
+func sameGeneration(ifMatch string, row store.Row) bool {
 	return strings.HasPrefix(ifMatch, `"`+strconv.Itoa(row.Generation)+".")
 }

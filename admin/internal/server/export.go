@@ -20,6 +20,8 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
@@ -65,10 +67,10 @@ func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.List
 	details := eventDetailPage{NextCursor: page.NextCursor}
 	for _, e := range page.Items {
 		if e.State == client.EventScheduled { // the API shows its payload only once it is due
-			details.Items = append(details.Items, ops.EventDetailOf(e, new(outbox.Row)))
+			details.Items = append(details.Items, ops.EventDetailOf(e, new(store.Row)))
 			continue
 		}
-		row, _, err := h.Ops.Schema.Get(ctx, h.Ops.DB, e.Id)
+		row, _, err := operator.Schema(h.Ops.Schema).Get(ctx, h.Ops.DB, e.Id)
 		if errors.Is(err, outbox.ErrNotFound) { // the event was purged since the page was read
 			continue
 		}
@@ -90,7 +92,7 @@ func (h Handlers) listAllFailureGroups(ctx context.Context, r handler.In[client.
 	}
 	list := access.ActorOf(ctx).Redact(listed.Body).(client.FailureGroupList)
 	if list.More {
-		return handler.Out{}, problem.New(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
+		return handler.Out{}, problem.New(422, problem.CodeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", operator.GroupsMost))
 	}
 	return handler.Out{Body: struct {
 		Items      []client.FailureGroup

@@ -1,6 +1,10 @@
 package snapshot
 
-import "context"
+import (
+	"context"
+
+	"jetmesh/internal/operator"
+)
 
 // readBlocked reads the blocked aggregates of ordered subscriptions. It must run after the subscriptions and endpoints
 // were read.
@@ -25,5 +29,5 @@ const MaxHeld = 200
 
 // readHeld reads the aggregates whose events wait behind an earlier one.
 func (c *Cache) readHeld(ctx context.Context, tx sharedTx, snap *Snapshot) error {
-	return storeOnSuccess(&snap.Held)(c.deps.Schema.HeldAggregates(ctx, tx, MaxHeld))
+	return storeOnSuccess(&snap.Held)(operator.Schema(c.deps.Schema).HeldAggregates(ctx, tx, MaxHeld))
 }

@@ -20,10 +20,10 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/upkeep"
 	"jetmesh/internal/webhooks/hookqueue"
-	"jetmesh/outbox"
 	"jetmesh/saga"
 )
 
@@ -67,17 +67,17 @@ type Snapshot struct {
 	NoRelaySince     time.Time // zero while a relay is active, and if the time is unknown
 	RelayMissedAt    time.Time // like NoRelaySince, but at the latest when this server first missed the relay
 	OwnID            bucket.OutboxID
-	LastSeq          int64                    // of the outbox's newest row
-	OwnSources       []string                 // source ids of this outbox
-	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
+	LastSeq          int64                      // of the outbox's newest row
+	OwnSources       []string                   // source ids of this outbox
+	WaitingConsumers []operator.WaitingConsumer // consumers without an owner, or whose owner lags
 	DeadSagas        saga.Page
 	Flows            flowstore.Summary
-	Failures         []outbox.FailureGroup  // failure groups of this outbox
-	unlistedFailures []outbox.FailureGroup  // sums of the groups that do not fit in Failures
-	Held             []outbox.HeldAggregate // up to MaxHeld, oldest first
-	LostRows         []meshtype.DeadLetter  // owners' dead letters without a row; up to MaxLostRows, latest first
-	Overdue          []overdue.Group        // scheduled events that are past their time
-	Recurring        []recurring.Group      // recurring events in trouble
+	Failures         []operator.FailureGroup  // failure groups of this outbox
+	unlistedFailures []operator.FailureGroup  // sums of the groups that do not fit in Failures
+	Held             []operator.HeldAggregate // up to MaxHeld, oldest first
+	LostRows         []meshtype.DeadLetter    // owners' dead letters without a row; up to MaxLostRows, latest first
+	Overdue          []overdue.Group          // scheduled events that are past their time
+	Recurring        []recurring.Group        // recurring events in trouble
 	TopicLog         topicwatch.Log
 	Used             used
 	OldestUnsent     time.Duration // the age of the oldest event that waits for the relay

@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/outbox"
 )
@@ -81,7 +82,7 @@ func (s *Snapshot) Tally(failures *view.View) *Tally {
 	for _, h := range s.Held {
 		t.held[owners[h.Consumer]] += int(h.Events)
 	}
-	for _, groups := range [][]outbox.FailureGroup{s.Failures, s.unlistedFailures} {
+	for _, groups := range [][]operator.FailureGroup{s.Failures, s.unlistedFailures} {
 		for i := range groups {
 			g := &groups[i]
 			t.rows = t.rows.plus(g.Status, g.Total, g.Retryable, g.Postponed, g.Planned)
@@ -188,10 +189,10 @@ func (s *Snapshot) Owners() map[string]string {
 
 // readFailures reads this outbox's failure groups. If the list is truncated, it also sums up the remaining groups.
 func (c *Cache) readFailures(ctx context.Context, tx sharedTx, snap *Snapshot) error {
-	groups, more, err := c.deps.Schema.FailureGroups(ctx, tx, outbox.GroupFilter{})
-	var rest []outbox.FailureGroup
+	groups, more, err := operator.Schema(c.deps.Schema).FailureGroups(ctx, tx, operator.GroupFilter{})
+	var rest []operator.FailureGroup
 	if err == nil && more {
-		rest, err = c.deps.Schema.FailureSummary(ctx, tx, outbox.GroupFilter{})
+		rest, err = operator.Schema(c.deps.Schema).FailureSummary(ctx, tx, operator.GroupFilter{})
 	}
 	if err == nil {
 		snap.Failures = groups
@@ -201,11 +202,11 @@ func (c *Cache) readFailures(ctx context.Context, tx sharedTx, snap *Snapshot) e
 }
 
 // subtractGroups subtracts groups from the summary that includes them.
-func subtractGroups(summary, groups []outbox.FailureGroup) (rest []outbox.FailureGroup) {
-	key := func(g *outbox.FailureGroup) [4]string {
+func subtractGroups(summary, groups []operator.FailureGroup) (rest []operator.FailureGroup) {
+	key := func(g *operator.FailureGroup) [4]string {
 		return [4]string{g.Consumer, g.EventType, g.AggregateType, g.Status}
 	}
-	sums := map[[4]string]*outbox.FailureGroup{}
+	sums := map[[4]string]*operator.FailureGroup{}
 	for i := range summary {
 		sums[key(&summary[i])] = &summary[i]
 	}

@@ -18,6 +18,8 @@ import (
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -65,7 +67,7 @@ func (s *Snapshot) Explainer(ctx context.Context, failures *view.View) *Explaine
 
 // Explain returns the state of an unsettled row, the handler that runs on it, and why it waits. A published event that
 // has no copy yet is a pending row without an id.
-func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state client.EventState, running client.RunningHandler, why client.WaitReason) {
+func (x *Explainer) Explain(r *store.Row, wait eventstate.StoredWait) (state client.EventState, running client.RunningHandler, why client.WaitReason) {
 	run, isRunning := x.runs[r.ID]
 	if isRunning {
 		running = subview.HandlerOf(run)
@@ -82,7 +84,7 @@ func (x *Explainer) Explain(r *outbox.Row, wait eventstate.StoredWait) (state cl
 }
 
 // Obstacle returns why an unsettled row cannot run. A queue, a backoff or a postponement is no obstacle.
-func (x *Explainer) Obstacle(r *outbox.Row) (why client.WaitReason, found bool) {
+func (x *Explainer) Obstacle(r *store.Row) (why client.WaitReason, found bool) {
 	_, _, why = x.Explain(r, eventstate.StoredWait{})
 	if r.Held || why.Code == noRelay || why.Code == noSubscription {
 		return why, true
@@ -110,7 +112,7 @@ func (o *owner) named(why client.WaitReason) client.WaitReason {
 }
 
 // postponement leaves out the handler's reason. That is the event's error, which not every caller may read.
-func postponement(r *outbox.Row, wait eventstate.StoredWait) client.WaitReason {
+func postponement(r *store.Row, wait eventstate.StoredWait) client.WaitReason {
 	why := client.WaitReason{Code: eventstate.Postponed, Since: wait.Since.UTC(), Until: r.NextRetryAt.UTC(), Text: "Its handler has asked to run it later. This is no failure."}
 	if wait.Kind == eventstate.WaitCancelled {
 		why.Text = "An operator has cancelled its run, so it runs again. This is no failure."
@@ -119,7 +121,7 @@ func postponement(r *outbox.Row, wait eventstate.StoredWait) client.WaitReason {
 }
 
 // reason names the first obstacle on the event's way.
-func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
+func (x *Explainer) reason(r *store.Row, o *owner) client.WaitReason {
 	relayMissing := x.snap.Relay.Source != "" && x.snap.Relay.LeaseHolder == ""
 	switch {
 	case r.Held:
@@ -139,7 +141,7 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 	switch head := o.heads[[2]string{r.AggregateType, r.AggregateID}]; {
 	case head != "" && head != r.ID:
 		why := behind(head)
-		if slices.ContainsFunc(x.snap.runningRows(), func(r outbox.Row) bool { return r.ID == head && r.Status == outbox.StatusSkipped }) {
+		if slices.ContainsFunc(x.snap.runningRows(), func(r store.Row) bool { return r.ID == head && r.Status == outbox.StatusSkipped }) {
 			why.Text += " That event was skipped, but its handler is still running."
 		}
 		return why
@@ -151,7 +153,7 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 
 // needsNoOwner reports whether the relay settles a row without an owner. It waits for an owner that has lost its durable,
 // and for the subscriber of a published event.
-func (s *Snapshot) needsNoOwner(r *outbox.Row) bool {
+func (s *Snapshot) needsNoOwner(r *store.Row) bool {
 	owns := func(sub meshtype.SubscriptionState) bool { return slices.Contains(sub.Consumers, r.Consumer) }
 	written := r.ID != "" && r.Headers[mesh.PublishedIDHeader] == ""
 	return written && len(s.Taps.Of(r.Consumer)) > 0 && !slices.ContainsFunc(s.Subscriptions, owns)
@@ -191,9 +193,9 @@ func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stop
 	return why, stopped
 }
 
-func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
+func (x *Explainer) place(r *store.Row, o *owner) client.WaitReason {
 	why := client.WaitReason{Code: queued}
-	var waiting outbox.StateCount
+	var waiting operator.StateCount
 	running := 0
 	if rows := x.snap.rows; rows != nil {
 		for _, c := range rows.ByConsumer[r.Consumer] {
@@ -257,7 +259,7 @@ func (s *Snapshot) limitOf(subscription string) string {
 }
 
 // olderThan estimates how many waiting events precede a row, as if their seqs were spread evenly.
-func olderThan(r *outbox.Row, waiting outbox.StateCount) int {
+func olderThan(r *store.Row, waiting operator.StateCount) int {
 	switch {
 	case r.ID == "" || r.Seq > waiting.Last:
 		return waiting.Events

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/saga"
@@ -97,7 +98,7 @@ func (c *Cache) readWaiting(ctx context.Context, tx sharedTx, snap *Snapshot) er
 	if _, err := tx.Exec(ctx, readcommitted.InIndexOrder); err != nil {
 		return err
 	}
-	return storeOnSuccess(&snap.WaitingConsumers)(c.deps.Schema.WaitingConsumers(ctx, tx))
+	return storeOnSuccess(&snap.WaitingConsumers)(operator.Schema(c.deps.Schema).WaitingConsumers(ctx, tx))
 }
 
 func (c *Cache) readErrors(ctx context.Context, tx sharedTx, snap *Snapshot) error {

@@ -14,17 +14,19 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
 // rowStates has this outbox's events by state.
 type rowStates struct {
 	subview.RowCounts
-	running []outbox.Row // up to a page of them, and the skipped events whose handlers still run
+	running []store.Row // up to a page of them, and the skipped events whose handlers still run
 }
 
-func newRowStates(counts outbox.StateCounts, uncopied published.Uncopied) *rowStates {
+func newRowStates(counts operator.StateCounts, uncopied published.Uncopied) *rowStates {
 	return &rowStates{RowCounts: subview.NewRowCounts(counts, uncopied)}
 }
 
@@ -48,12 +50,12 @@ func (s *Snapshot) recount(count func() (*rowStates, error)) (err error) {
 func (c *Cache) readRowStates(ctx context.Context, snap *Snapshot) (_ *rowStates, err error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	var counts outbox.StateCounts
+	var counts operator.StateCounts
 	var uncopied published.Uncopied
-	var running outbox.Page
+	var running operator.Page
 	q := subview.CountQuery(snap.Runs)
 	if snap.unsettled || len(snap.Failures) > 0 {
-		if counts, err = c.deps.Schema.CountStates(ctx, c.deps.DB, q); err != nil {
+		if counts, err = operator.Schema(c.deps.Schema).CountStates(ctx, c.deps.DB, q); err != nil {
 			return nil, err
 		}
 	}
@@ -65,7 +67,7 @@ func (c *Cache) readRowStates(ctx context.Context, snap *Snapshot) (_ *rowStates
 	}
 	if len(q.Running) > 0 {
 		q.States = []string{eventstate.Running}
-		if running, err = c.deps.Schema.Find(ctx, c.deps.DB, q, outbox.MaxLimit, ""); err != nil {
+		if running, err = operator.Schema(c.deps.Schema).Find(ctx, c.deps.DB, q, outbox.MaxLimit, ""); err != nil {
 			return nil, err
 		}
 	}
@@ -79,12 +81,12 @@ func (c *Cache) readRowStates(ctx context.Context, snap *Snapshot) (_ *rowStates
 }
 
 // readSkippedRuns returns the skipped events among the longest runs. listed are known to be running.
-func (c *Cache) readSkippedRuns(ctx context.Context, ids []string, listed []outbox.Row) (skipped []outbox.Row, err error) {
+func (c *Cache) readSkippedRuns(ctx context.Context, ids []string, listed []store.Row) (skipped []store.Row, err error) {
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
-		return uuid.Validate(id) != nil || slices.ContainsFunc(listed, func(r outbox.Row) bool { return r.ID == id })
+		return uuid.Validate(id) != nil || slices.ContainsFunc(listed, func(r store.Row) bool { return r.ID == id })
 	})
 	for _, id := range ids[:min(len(ids), subview.MaxListedRuns)] {
-		row, _, err := c.deps.Schema.Get(ctx, c.deps.DB, id)
+		row, _, err := operator.Schema(c.deps.Schema).Get(ctx, c.deps.DB, id)
 		if err != nil && !errors.Is(err, outbox.ErrNotFound) { // the event may be another outbox's
 			return nil, err
 		}
@@ -97,7 +99,7 @@ func (c *Cache) readSkippedRuns(ctx context.Context, ids []string, listed []outb
 }
 
 // runningRows returns the rows of this outbox on which a handler runs, as far as they are known.
-func (s *Snapshot) runningRows() []outbox.Row {
+func (s *Snapshot) runningRows() []store.Row {
 	if s.rows == nil {
 		return nil
 	}
@@ -123,7 +125,7 @@ func ActiveTopics(all []subscribers.Subscriber) (list []published.Subscriber) {
 }
 
 // EventCounts sums up the counts of all consumers.
-func (s *Snapshot) EventCounts(counts outbox.StateCounts, uncopied published.Uncopied) *client.EventCounts {
+func (s *Snapshot) EventCounts(counts operator.StateCounts, uncopied published.Uncopied) *client.EventCounts {
 	return s.totalOf(newRowStates(counts, uncopied))
 }
 

@@ -10,7 +10,9 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -45,7 +47,7 @@ func TestCostlyCountRestsAndFailedCountIsUnknown(t *testing.T) {
 }
 
 func TestLaggingSubscriberCapsOnlyItsOwnCount(t *testing.T) {
-	snap := Snapshot{rows: newRowStates(outbox.StateCounts{}, published.Uncopied{ByConsumer: map[string]int{"search": 100_000}, Capped: []string{"search"}})}
+	snap := Snapshot{rows: newRowStates(operator.StateCounts{}, published.Uncopied{ByConsumer: map[string]int{"search": 100_000}, Capped: []string{"search"}})}
 	got := fmt.Sprint(snap.sumOf(snap.rows, []string{"search"}).AtLeast, snap.sumOf(snap.rows, []string{"mail"}).AtLeast, snap.States().AtLeast)
 	if want := "[withoutCopy] [] [withoutCopy]"; got != want {
 		t.Errorf("got %s for search, mail and the outbox; want %s", got, want)
@@ -63,7 +65,7 @@ func TestEventForTapsAloneLacksNoSubscriber(t *testing.T) {
 	}
 	x := snap.Explainer(t.Context(), nil)
 	codeOf := func(e mesh.Event) string {
-		_, _, why := x.Explain(&outbox.Row{Event: e, Status: outbox.StatusPending}, eventstate.StoredWait{})
+		_, _, why := x.Explain(&store.Row{Event: e, Status: outbox.StatusPending}, eventstate.StoredWait{})
 		return string(why.Code)
 	}
 	for consumer, want := range map[string]string{"tapped": queued, "claimed": noSubscription, "left": noSubscription, "other": noSubscription} {

@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/webhooks/endpoints"
-	"jetmesh/outbox"
 	"jetmesh/webhook"
 )
 
@@ -46,7 +46,7 @@ func (t *tracer) eventsOfBatch(ctx context.Context) (ids []string, err error) {
 }
 
 // deliveries adds the latest webhook requests that carried the traced events.
-func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
+func (t *tracer) deliveries(ctx context.Context, rows []store.Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 		return fatal
 	}
 	list := slices.DeleteFunc(all, func(e *endpoints.Endpoint) bool {
-		return !slices.ContainsFunc(rows, func(r outbox.Row) bool {
+		return !slices.ContainsFunc(rows, func(r store.Row) bool {
 			return slices.Contains(e.Consumers, r.Consumer) && (len(all) <= maxLogs || e.Wants(&r.Event))
 		})
 	})

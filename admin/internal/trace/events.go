@@ -21,16 +21,18 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
 // rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It
 // adds the given copies of published events.
-func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, err error) {
+func (t *tracer) rows(ctx context.Context, copies []string) (rows []store.Row, err error) {
 	for _, by := range t.selectors() {
-		page, err := t.s.Schema.List(ctx, t.s.DB, by.written(), maxEvents, "")
+		page, err := operator.Schema(t.s.Schema).List(ctx, t.s.DB, by.written(), maxEvents, "")
 		if err != nil {
 			return nil, err
 		}
@@ -46,13 +48,13 @@ func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, 
 	if t.mayBeRecord() {
 		ids = append(ids, t.id)
 	}
-	copies = slices.DeleteFunc(copies, func(id string) bool { return slices.ContainsFunc(rows, func(r outbox.Row) bool { return r.ID == id }) })
+	copies = slices.DeleteFunc(copies, func(id string) bool { return slices.ContainsFunc(rows, func(r store.Row) bool { return r.ID == id }) })
 	if len(copies) > 0 && len(rows)+len(copies) > maxEvents {
 		copies = copies[len(copies)-max(maxEvents-len(rows), 0):]
 		t.markIncomplete(fmt.Sprintf("events beyond the latest %d", maxEvents))
 	}
 	for _, id := range append(ids, copies...) {
-		row, _, err := t.s.Schema.Get(ctx, t.s.DB, id)
+		row, _, err := operator.Schema(t.s.Schema).Get(ctx, t.s.DB, id)
 		if err == nil {
 			rows = append(rows, row)
 		} else if !errors.Is(err, outbox.ErrNotFound) {
@@ -62,25 +64,25 @@ func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, 
 	if rows, err = t.withTapCopies(ctx, rows); err != nil {
 		return nil, err
 	}
-	rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return handler.IsRouted(&r) && r.ID != t.id && r.IdempotencyKey != t.id })
-	slices.SortFunc(rows, func(a, b outbox.Row) int { return cmp.Compare(b.Seq, a.Seq) })
-	rows = slices.CompactFunc(rows, func(a, b outbox.Row) bool { return a.Seq == b.Seq })
+	rows = slices.DeleteFunc(rows, func(r store.Row) bool { return handler.IsRouted(&r) && r.ID != t.id && r.IdempotencyKey != t.id })
+	slices.SortFunc(rows, func(a, b store.Row) int { return cmp.Compare(b.Seq, a.Seq) })
+	rows = slices.CompactFunc(rows, func(a, b store.Row) bool { return a.Seq == b.Seq })
 	if !access.ActorOf(ctx).May(access.ViewCommands) { // drop events that carry commands; Trace reports that commands are withheld
-		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return access.CarriesCommands(r.Consumer) })
+		rows = slices.DeleteFunc(rows, func(r store.Row) bool { return access.CarriesCommands(r.Consumer) })
 	}
 	return rows[:min(len(rows), maxEvents)], nil
 }
 
 // withTapCopies adds the taps' copies of the rows that were found by id or key. A search by aggregate or trace finds
 // the copies itself.
-func (t *tracer) withTapCopies(ctx context.Context, rows []outbox.Row) ([]outbox.Row, error) {
+func (t *tracer) withTapCopies(ctx context.Context, rows []store.Row) ([]store.Row, error) {
 	all := t.s.Snapshots.Peek().Taps
 	for i := 0; i < len(rows) && len(rows) < maxEvents; i++ {
 		if rows[i].AggregateID == t.id || rows[i].TraceID == t.id {
 			continue
 		}
 		for _, consumer := range all.Of(rows[i].Consumer) {
-			row, _, err := t.s.Schema.Get(ctx, t.s.DB, taps.CopyID(uuid.MustParse(rows[i].ID), consumer).String())
+			row, _, err := operator.Schema(t.s.Schema).Get(ctx, t.s.DB, taps.CopyID(uuid.MustParse(rows[i].ID), consumer).String())
 			if err == nil {
 				rows = append(rows, row)
 			} else if !errors.Is(err, outbox.ErrNotFound) {
@@ -92,7 +94,7 @@ func (t *tracer) withTapCopies(ctx context.Context, rows []outbox.Row) ([]outbox
 }
 
 // events adds each event's history.
-func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
+func (t *tracer) events(ctx context.Context, rows []store.Row) error {
 	if _, fresh := t.s.Failures.Of(""); len(rows) > 0 && fresh.Stale {
 		t.markIncomplete("the latest failure records and dead letters")
 	}
@@ -104,7 +106,7 @@ func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
 	return g.Wait()
 }
 
-func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
+func (t *tracer) event(ctx context.Context, r *store.Row) error {
 	var items []orderedItem
 	defer func() { t.add(items) }()
 	add := func(chain string, place [3]int, at time.Time, it traceItem) {
@@ -130,7 +132,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if r.PublishedAt != nil && (!r.Unowned || r.StreamSeq > 0) { // an event without an owner needs no message
 		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: "sent to NATS"})
 	}
-	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
+	_, attempts, err := operator.Schema(t.s.Schema).Get(ctx, t.s.DB, r.ID)
 	if errors.Is(err, outbox.ErrNotFound) {
 		return nil // the event was purged since the search
 	}
@@ -203,7 +205,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			it.Details["decidedBy"] = rec.DecidedBy
 			it.Details["reason"] = rec.Reason
 		}
-		if rec.DecisionID != "" && rec.DecisionID != outbox.OpReplace {
+		if rec.DecisionID != "" && rec.DecisionID != operator.OpReplace {
 			it.Details["jobId"] = rec.DecisionID
 		}
 		add(chain, [3]int{rec.Generation, stepRecord}, rec.UpdatedAt, it)
@@ -254,7 +256,7 @@ func (t *tracer) chain(subscription string) string {
 }
 
 // message reads an event's message from the stream. It returns nil if the stream no longer has it.
-func (t *tracer) message(ctx context.Context, r *outbox.Row) (*jetstream.RawStreamMsg, int, error) {
+func (t *tracer) message(ctx context.Context, r *store.Row) (*jetstream.RawStreamMsg, int, error) {
 	m := t.s.Mesh
 	stream, err := m.JetStream().Stream(ctx, m.Names.EventsStream())
 	if err != nil {

@@ -11,13 +11,14 @@ import (
 	"jetmesh/admin/internal/flowops"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/text/clip"
 	"jetmesh/outbox"
 )
 
 // flows adds the flows whose id, aggregate id or trace id is the traced id, and those to which the rows belong. It
 // returns their number.
-func (t *tracer) flows(ctx context.Context, rows []outbox.Row) (found int, err error) {
+func (t *tracer) flows(ctx context.Context, rows []store.Row) (found int, err error) {
 	store := t.s.Flows()
 	if ok, err := store.Readable(ctx); !ok {
 		return 0, t.ignoreOutage(err, "the flows")

@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/operator/published"
-	"jetmesh/outbox"
+	"jetmesh/internal/outbox/store"
 )
 
 // One request may be about many things, as an import is. An id's own steps are its records, and all that they caused.
@@ -49,7 +49,7 @@ func (c *collector) markSequels() {
 }
 
 // flowOf returns the id of the flow to which a request, reply or timer belongs, or "".
-func flowOf(r *outbox.Row) string {
+func flowOf(r *store.Row) string {
 	if r.Type == flowstate.TypeTimer {
 		return r.AggregateID
 	}

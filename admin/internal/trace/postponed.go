@@ -7,11 +7,12 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
 // postponedAmong returns the ids of the retrying rows that their handlers have postponed.
-func postponedAmong(ctx context.Context, s *handler.Deps, rows []outbox.Row) (map[string]bool, error) {
+func postponedAmong(ctx context.Context, s *handler.Deps, rows []store.Row) (map[string]bool, error) {
 	waits, err := s.Waits(ctx, handler.Unsettled(rows))
 	ids := map[string]bool{}
 	for i := range rows {
@@ -24,7 +25,7 @@ func postponedAmong(ctx context.Context, s *handler.Deps, rows []outbox.Row) (ma
 
 // markPostponed sets details.planned on the items that say retrying only because of postponements. failsAtEndpoint reports
 // whether an event is retrying or exhausted at a webhook endpoint.
-func (t *tracer) markPostponed(ctx context.Context, rows []outbox.Row, failsAtEndpoint func(id string) bool) error {
+func (t *tracer) markPostponed(ctx context.Context, rows []store.Row, failsAtEndpoint func(id string) bool) error {
 	postponed, err := postponedAmong(ctx, t.s.Deps, rows)
 	onlyPostponed := map[string]bool{} // by published event: whether that holds for all its retrying copies
 	for i := range t.items {

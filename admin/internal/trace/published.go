@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -104,7 +105,7 @@ func (t *tracer) addPublished(e *published.Event) (copies []string) {
 }
 
 // writtenSummary describes how a row entered the outbox. A copy names its published event, unless that is in the trace.
-func (t *tracer) writtenSummary(r *outbox.Row) string {
+func (t *tracer) writtenSummary(r *store.Row) string {
 	what := fmt.Sprintf("%s of %s %s to %s", r.Type, r.AggregateType, r.AggregateID, r.Consumer)
 	id := published.IDOf(&r.Event)
 	t.mu.Lock()

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/text/clip"
-	"jetmesh/outbox"
 	"jetmesh/saga"
 )
 
@@ -59,8 +59,8 @@ const maxSagaLookups = 20
 
 // addWriterSagas adds the sagas that wrote the events. A saga commits in the same transaction as its events, so its
 // SettledAt equals their CreatedAt.
-func (t *tracer) addWriterSagas(ctx context.Context, rows []outbox.Row) error {
-	traces := map[string][]*outbox.Row{}
+func (t *tracer) addWriterSagas(ctx context.Context, rows []store.Row) error {
+	traces := map[string][]*store.Row{}
 	for i := range rows {
 		if r := &rows[i]; len(traces) < maxSagaLookups || traces[r.TraceID] != nil {
 			traces[r.TraceID] = append(traces[r.TraceID], r)

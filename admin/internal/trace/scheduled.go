@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/outbox"
 )
 
@@ -22,7 +24,7 @@ func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 		selectors = append(selectors, selector{id: t.id})
 	}
 	for _, by := range selectors {
-		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, by.scheduled(), maxEvents, "")
+		page, err := operator.Schema(t.s.Schema).ListScheduled(ctx, t.s.DB, by.scheduled(), maxEvents, "")
 		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InsufficientPrivilege {
 			t.withheld = append(t.withheld, "scheduled events: the database user may not read them")
 			return n, nil
@@ -43,7 +45,7 @@ func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 	return n, nil
 }
 
-func (t *tracer) addScheduled(r *outbox.Row) {
+func (t *tracer) addScheduled(r *store.Row) {
 	due := r.NotBefore.UTC().Format(time.RFC3339)
 	details := map[string]any{
 		"consumer": r.Consumer, "eventType": r.Type, "aggregateType": r.AggregateType, "aggregateId": r.AggregateID, "traceId": r.TraceID,

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/outbox"
@@ -24,13 +25,13 @@ import (
 type stalledQueue struct {
 	subscription, name string
 	reason             string // why the endpoint takes no events, such as "is paused"
-	wants              func(*outbox.Row) bool
+	wants              func(*store.Row) bool
 	endpointID         string
 }
 
 // states adds an item for each stalled queue at which an event is still waiting, and sets each event's state to its worst
 // state at its owner and its endpoints. Call it after the failure records and webhook deliveries were added.
-func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
+func (t *tracer) states(ctx context.Context, rows []store.Row) error {
 	answered, worst := map[[2]string]bool{}, map[string]string{}
 	for i := range t.items {
 		switch it := &t.items[i]; {
@@ -84,7 +85,7 @@ const stateReplaced = "replaced"
 
 // stateOfEvent combines the row's status with the event's worst state at a webhook endpoint, which is "" if none has
 // anything left to do.
-func stateOfEvent(r *outbox.Row, atEndpoints string) string {
+func stateOfEvent(r *store.Row, atEndpoints string) string {
 	switch {
 	case atEndpoints == "exhausted", r.Status == outbox.StatusFailed && r.NextRetryAt == nil:
 		return "exhausted"
@@ -129,7 +130,7 @@ func generationSuffix(n int) string {
 }
 
 // stalledQueues lists the disabled, paused or failing endpoints that receive any of the rows.
-func (t *tracer) stalledQueues(ctx context.Context, rows []outbox.Row) (queues []stalledQueue, err error) {
+func (t *tracer) stalledQueues(ctx context.Context, rows []store.Row) (queues []stalledQueue, err error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -150,10 +151,10 @@ func (t *tracer) stalledQueues(ctx context.Context, rows []outbox.Row) (queues [
 	}
 	all, err := t.s.Endpoints.Current(ctx)
 	for _, e := range all {
-		wants := func(r *outbox.Row) bool {
+		wants := func(r *store.Row) bool {
 			return slices.Contains(e.Consumers, r.Consumer) && e.Wants(&r.Event) && !routedAt(r).Before(e.CreatedAt)
 		}
-		if reasons[e.ID] == "" || e.Owner || len(queues) >= maxLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
+		if reasons[e.ID] == "" || e.Owner || len(queues) >= maxLogs || !slices.ContainsFunc(rows, func(r store.Row) bool { return wants(&r) }) {
 			continue
 		}
 		queues = append(queues, stalledQueue{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID})
@@ -163,7 +164,7 @@ func (t *tracer) stalledQueues(ctx context.Context, rows []outbox.Row) (queues [
 
 // routedAt estimates when the endpoints got an event. They do not wait until it is sent to its owner. The result is zero
 // for an event that was settled without being sent.
-func routedAt(r *outbox.Row) time.Time {
+func routedAt(r *store.Row) time.Time {
 	switch {
 	case r.PublishedAt != nil:
 		return *r.PublishedAt
@@ -178,12 +179,12 @@ const routingSlack = time.Minute
 
 // backlogOf returns a function that reports whether an event lies within a queue's backlog. Such an event may still have
 // been acked already.
-func (t *tracer) backlogOf(ctx context.Context, queue *stalledQueue) (func(*outbox.Row) bool, error) {
+func (t *tracer) backlogOf(ctx context.Context, queue *stalledQueue) (func(*store.Row) bool, error) {
 	names := hookstream.Of(t.s.Mesh.Names)
 	stream, err := t.s.Mesh.Open(ctx, names.Queues())
 	var oldest *jetstream.RawStreamMsg
 	if err == nil {
 		oldest, err = streamread.First(ctx, stream, names.QueueSubject(queue.subscription), 1)
 	}
-	return func(r *outbox.Row) bool { return oldest != nil && oldest.Time.Before(routedAt(r).Add(routingSlack)) }, err
+	return func(r *store.Row) bool { return oldest != nil && oldest.Time.Before(routedAt(r).Add(routingSlack)) }, err
 }

@@ -15,7 +15,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/outbox"
+	"jetmesh/internal/outbox/store"
 )
 
 // These constants limit the size of one trace. A trace keeps the latest events, commands and sagas and the earliest
@@ -155,7 +155,7 @@ func (s *Handlers) trace(ctx context.Context, as reading) (handler.Out, error) {
 }
 
 // addRelated adds items related to the records found, beyond their own history.
-func (t *tracer) addRelated(ctx context.Context, rows []outbox.Row) error {
+func (t *tracer) addRelated(ctx context.Context, rows []store.Row) error {
 	t.since = t.items[0].At
 	for i := range t.items {
 		if at := t.items[i].At; at.Before(t.since) {

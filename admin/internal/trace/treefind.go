@@ -14,7 +14,9 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -28,7 +30,7 @@ type collector struct {
 	hidden      *redact.List      // for the errors of commands, which may be any outbox's
 	endpoints   map[string]string // the names of webhook endpoints by subscription, if the caller may see them
 
-	written  map[string]outbox.Row // with copies and scheduled events
+	written  map[string]store.Row // with copies and scheduled events
 	log      map[string]published.Event
 	commands map[string]command.Command
 	traces   map[string]time.Time // the time of the latest record of each trace
@@ -38,7 +40,7 @@ type collector struct {
 }
 
 func newCollector(ctx context.Context, s *Handlers) *collector {
-	c := &collector{tracer: &tracer{s: s}, written: map[string]outbox.Row{}, log: map[string]published.Event{},
+	c := &collector{tracer: &tracer{s: s}, written: map[string]store.Row{}, log: map[string]published.Event{},
 		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, own: map[string]bool{}, tried: map[string]bool{}}
 	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
 	c.hidden = s.HiddenByOutbox(ctx).All
@@ -169,7 +171,7 @@ func (c *collector) note(by selector, id, traceID string, at time.Time) {
 	}
 }
 
-func (c *collector) addRows(by selector, rows ...outbox.Row) {
+func (c *collector) addRows(by selector, rows ...store.Row) {
 	for _, r := range rows {
 		if !access.CarriesCommands(r.Consumer) || c.mayCommands {
 			r.Payload = nil
@@ -180,18 +182,18 @@ func (c *collector) addRows(by selector, rows ...outbox.Row) {
 }
 
 func (c *collector) findScheduled(ctx context.Context, by selector) (bool, error) {
-	page, err := c.s.Schema.ListScheduled(ctx, c.s.DB, by.scheduled(), maxEvents, "")
+	page, err := operator.Schema(c.s.Schema).ListScheduled(ctx, c.s.DB, by.scheduled(), maxEvents, "")
 	c.addRows(by, page.Items...)
 	return page.NextCursor != "", err
 }
 
 func (c *collector) findWritten(ctx context.Context, by selector) (bool, error) {
 	if by.id == "" {
-		page, err := c.s.Schema.List(ctx, c.s.DB, by.written(), maxEvents, "")
+		page, err := operator.Schema(c.s.Schema).List(ctx, c.s.DB, by.written(), maxEvents, "")
 		c.addRows(by, page.Items...)
 		return page.NextCursor != "", err
 	}
-	row, _, err := c.s.Schema.Get(ctx, c.s.DB, by.id)
+	row, _, err := operator.Schema(c.s.Schema).Get(ctx, c.s.DB, by.id)
 	if err == nil {
 		c.addRows(by, row)
 	}

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/message/bounds"
 	"jetmesh/internal/message/lineage"
 	"jetmesh/internal/operator/published"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -53,7 +54,7 @@ func (c *collector) nodes() (nodes []client.TraceNode) {
 }
 
 // firstOriginal follows a tap's copy back to the row that is no such copy, or whose original was not found.
-func (c *collector) firstOriginal(r outbox.Row) outbox.Row {
+func (c *collector) firstOriginal(r store.Row) store.Row {
 	for {
 		original, found := c.written[handler.OriginalID(&r.Event)]
 		if !found || original.Seq >= r.Seq { // a writer in SQL can store any header
@@ -97,7 +98,7 @@ func (c *collector) waits(handler *client.TraceNode, written time.Time) {
 
 // rowNodes returns an event and its handlers. Of a copy whose original was found, it returns only the handlers. first is
 // the row's [collector.firstOriginal].
-func (c *collector) rowNodes(r, first *outbox.Row, publishedID string) (nodes []client.TraceNode) {
+func (c *collector) rowNodes(r, first *store.Row, publishedID string) (nodes []client.TraceNode) {
 	event := c.eventNode(taps.Original(&first.Event), first.CreatedAt)
 	event.RecordId = first.ID // the copies stand in for an original that is purged
 	if r.Status == outbox.StatusScheduled {

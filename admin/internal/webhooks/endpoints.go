@@ -17,10 +17,10 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/webhook"
 )
 
@@ -171,7 +171,7 @@ func (s *Handlers) unrouted(ctx context.Context, e *endpoints.Endpoint) (n int) 
 		lag, _ := s.durableBacklog(ctx, endpoints.RouterOf(consumer))
 		// Only the rows show an aggregate's later events, and only NATS shows those of other outboxes.
 		rows := 0
-		counts, _ := s.Schema.CountStates(ctx, s.DB, outbox.Query{Consumers: []string{taps.RouterConsumer(consumer)}, States: []string{eventstate.Waiting}})
+		counts, _ := operator.Schema(s.Schema).CountStates(ctx, s.DB, operator.Query{Consumers: []string{taps.RouterConsumer(consumer)}, States: []string{eventstate.Waiting}})
 		for _, c := range counts.Counts {
 			rows += c.Events
 		}

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookkeeper"
 	"jetmesh/mesh"
@@ -55,7 +56,7 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 	if err != nil {
 		return handler.Out{}, err
 	}
-	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
+	tap, action := endpoints.SubscriptionOf(r.Id), operator.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
 	dead, err := s.Failures.DeadLettersOf(ctx, event.ID)
 	if err != nil {
 		return handler.Out{}, err
@@ -76,12 +77,12 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 
 // findEvent reads an event by its id, or the endpoint's copy of the published event with that id.
 func (s *Handlers) findEvent(ctx context.Context, e *endpoints.Endpoint, id string) (mesh.Event, error) {
-	row, _, err := s.Schema.Get(ctx, s.DB, id)
+	row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, id)
 	if !errors.Is(err, outbox.ErrNotFound) {
 		return row.Event, err
 	}
 	for _, copyID := range copyIDs(id, e) {
-		if row, _, err := s.Schema.Get(ctx, s.DB, copyID); !errors.Is(err, outbox.ErrNotFound) {
+		if row, _, err := operator.Schema(s.Schema).Get(ctx, s.DB, copyID); !errors.Is(err, outbox.ErrNotFound) {
 			return row.Event, err
 		}
 	}

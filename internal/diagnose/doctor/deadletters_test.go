@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -51,8 +52,8 @@ func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 		return letters
 	}
 
-	op := outbox.Operator{DB: env.Pool, Mesh: m}
-	if _, err := op.Replay(t.Context(), ids[0], outbox.Action{}); err != nil {
+	op := operator.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Replay(t.Context(), ids[0], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "a second dead letter of one event", func() bool {
@@ -66,21 +67,21 @@ func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 	}
 
 	fixed.Store(true)
-	if _, err := op.Replay(t.Context(), ids[0], outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), ids[0], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(ids[0], outbox.StatusDispatched)
 	if left := awaitLetters(1); left[0].ID != ids[1] {
 		t.Fatalf("got dead letters %+v, want only that of the failed event %s", left, ids[1])
 	}
-	if _, err := op.Skip(t.Context(), ids[1], outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), ids[1], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	awaitLetters(0)
 	_, by := examine(t, doctor.Config{ConnectNATS: connect(roles.URL(mesh.RoleAdmin)), Timeout: meshtest.Patience})
 	expect(t, by, "dead_letters", doctor.OK, "none")
 
-	if _, err := op.Replay(t.Context(), ids[1], outbox.Action{}); err != nil { // the row is enough for it
+	if _, err := op.Replay(t.Context(), ids[1], operator.Action{}); err != nil { // the row is enough for it
 		t.Fatal(err)
 	}
 	env.AwaitStatus(ids[1], outbox.StatusDispatched)

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -85,10 +86,10 @@ type examination struct {
 	Config
 	db      *pgxpool.Pool
 	m       *mesh.Mesh
-	sources outbox.Sources // the outbox's ids; set by checkLease for checks that need both servers
+	sources operator.Sources // the outbox's ids; set by checkLease for checks that need both servers
 
-	lease    outbox.LeaseState // set by checkLease
-	leaseEnd time.Time         // by this machine's clock
+	lease    operator.LeaseState // set by checkLease
+	leaseEnd time.Time           // by this machine's clock
 
 	waitedForRelay   time.Duration                // the age of the oldest event that waits for the relay; set by checkBacklog
 	waitedForOutcome time.Duration                // the same for events that were sent

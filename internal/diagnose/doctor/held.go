@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/outbox"
 )
 
 // maxHeldAggregates bounds the aggregates that checkHeldEvents counts.
@@ -15,9 +15,9 @@ const maxHeldAggregates = 1000
 
 // checkHeldEvents reports events that wait behind an exhausted one.
 var checkHeldEvents = check{"outbox.held", func(ctx context.Context, e *examination) (findings []Finding, err error) {
-	var held []outbox.HeldAggregate
+	var held []operator.HeldAggregate
 	err = e.read(ctx, func(tx pgx.Tx) error {
-		held, err = e.Schema.HeldAggregates(ctx, tx, maxHeldAggregates)
+		held, err = operator.Schema(e.Schema).HeldAggregates(ctx, tx, maxHeldAggregates)
 		return err
 	})
 	atLeast := ""
@@ -25,10 +25,10 @@ var checkHeldEvents = check{"outbox.held", func(ctx context.Context, e *examinat
 		atLeast = "at least "
 	}
 	// Ignore aggregates that are about to be released, or whose head needs no operator.
-	held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool { return h.Head == "" || h.HeadInProgress })
+	held = slices.DeleteFunc(held, func(h operator.HeldAggregate) bool { return h.Head == "" || h.HeadInProgress })
 	for len(held) > 0 {
 		first, aggregates, events := held[0], 0, int64(0)
-		held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool {
+		held = slices.DeleteFunc(held, func(h operator.HeldAggregate) bool {
 			if h.Consumer == first.Consumer {
 				aggregates++
 				events += h.Events

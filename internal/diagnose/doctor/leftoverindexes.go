@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 )
 
@@ -28,7 +29,7 @@ order by cn.nspname = 'pg_toast', c.relname`
 var checkInvalidIndexes = check{"schema.invalid_indexes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var names []string
 	err := e.read(ctx, func(tx pgx.Tx) error {
-		rebuilt, err := e.Schema.MissingIndexes(ctx, tx)
+		rebuilt, err := operator.Schema(e.Schema).MissingIndexes(ctx, tx)
 		if err != nil {
 			return err
 		}

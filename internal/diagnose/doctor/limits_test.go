@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -104,7 +105,7 @@ func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
 	}
 	t.Cleanup(nc.Close)
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	op := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
+	op := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}
 	takeConsumer := func(name string) map[string]doctor.Finding {
 		if _, err := op.Mesh.JetStream().CreateConsumer(t.Context(), "KV_mesh-failures", jetstream.ConsumerConfig{Durable: name}); err != nil {
 			t.Fatal(err)
@@ -129,7 +130,7 @@ func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
 	rows := env.Write(meshtest.Event("orders"), meshtest.Event("orders"), meshtest.Event("orders"))
 	env.AwaitCount(outbox.StatusDispatching, 3)
 	meshtest.Await(t, "the first run", func() bool { return runs.Load() == 1 })
-	if _, err := op.Skip(t.Context(), rows[1].Row.ID, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), rows[1].Row.ID, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	release()
@@ -159,7 +160,7 @@ func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatching, 2)
 	meshtest.Await(t, "the first mail", func() bool { return first.Load() != nil })
 	waiting := slices.IndexFunc(rows, func(w outbox.Written) bool { return w.Row.ID != first.Load() })
-	if _, err := op.Skip(t.Context(), rows[waiting].Row.ID, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), rows[waiting].Row.ID, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	free()

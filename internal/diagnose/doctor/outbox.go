@@ -9,16 +9,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/outbox"
 )
 
 // checkLease reports whether a relay holds the lease. It reads the single row of table meta.
 var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) ([]Finding, error) {
-	var st outbox.State
+	var st operator.State
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
-		if st, err = e.Schema.State(ctx, tx); err == nil {
-			e.sources, err = e.Schema.Sources(ctx, tx)
+		if st, err = operator.Schema(e.Schema).State(ctx, tx); err == nil {
+			e.sources, err = operator.Schema(e.Schema).Sources(ctx, tx)
 		}
 		return err
 	})
@@ -56,8 +56,8 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 func (e *examination) nameReplacement(ctx context.Context, findings []Finding) {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
-	err := outbox.Operator{DB: e.db, Mesh: e.m, Schema: e.Schema}.RefuseReplaced(ctx)
-	if !errors.Is(err, outbox.ErrReplaced) { // other checks report a server that fails
+	err := operator.Operator{DB: e.db, Mesh: e.m, Schema: operator.Schema(e.Schema)}.RefuseReplaced(ctx)
+	if !errors.Is(err, operator.ErrReplaced) { // other checks report a server that fails
 		return
 	}
 	for i, f := range findings {
@@ -73,7 +73,7 @@ func (e *examination) nameReplacement(ctx context.Context, findings []Finding) {
 
 // copyFinding returns a finding if the outbox is a copy of another outbox. The finding persists until the copy's relay
 // runs or an operator adopts the copy.
-func copyFinding(st outbox.State, is outbox.Sources) (Finding, bool) {
+func copyFinding(st operator.State, is operator.Sources) (Finding, bool) {
 	const beware = "if both databases are in use, the copy's unsettled events are sent too, under the same keys; the relay gives the copy a new source id"
 	var f Finding
 	switch {
@@ -94,7 +94,7 @@ func copyFinding(st outbox.State, is outbox.Sources) (Finding, bool) {
 // checkBacklog reports old unpublished and unsettled events. While a relay is active it reads about 20,000 rows, and it
 // counts at most 100,000 of each kind using indexes; see outbox.Schema.Backlog.
 var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examination) ([]Finding, error) {
-	b, err := e.Schema.Backlog(ctx, e.db)
+	b, err := operator.Schema(e.Schema).Backlog(ctx, e.db)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (e *examination) backlogFinding(name, about string, n int64, oldest, bound 
 var checkFailedEvents = check{"outbox.failed", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var retrying, exhausted int64
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
-		retrying, exhausted, err = e.Schema.Failed(ctx, tx)
+		retrying, exhausted, err = operator.Schema(e.Schema).Failed(ctx, tx)
 		return err
 	})
 	if err != nil {
@@ -150,9 +150,9 @@ var checkFailedEvents = check{"outbox.failed", func(ctx context.Context, e *exam
 // checkWaitingConsumers reports consumers whose events wait for an owner. It uses a skip scan over an index, so it
 // stays cheap.
 var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
-	var list []outbox.WaitingConsumer
+	var list []operator.WaitingConsumer
 	err := e.readInIndexOrder(ctx, func(tx pgx.Tx) (err error) {
-		list, err = e.Schema.WaitingConsumers(ctx, tx)
+		list, err = operator.Schema(e.Schema).WaitingConsumers(ctx, tx)
 		return err
 	})
 	if err != nil {

@@ -12,9 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/outbox"
 )
 
 func programVersion() Finding {
@@ -70,10 +71,10 @@ var checkPostgresVersion = check{"postgres.version", func(ctx context.Context, e
 	if err != nil {
 		return nil, err
 	}
-	f := ok("Postgres %s", version).fact("version", version).fact("needed", outbox.MinPostgresVersion)
+	f := ok("Postgres %s", version).fact("version", version).fact("needed", operator.MinPostgresVersion)
 	switch {
-	case number/10000 < outbox.MinPostgresVersion:
-		f = f.level(Error, "upgrade to Postgres %d or newer", outbox.MinPostgresVersion)
+	case number/10000 < operator.MinPostgresVersion:
+		f = f.level(Error, "upgrade to Postgres %d or newer", operator.MinPostgresVersion)
 	case standby:
 		f.Found += ", a standby: nothing can be written or relayed here"
 		f = f.level(Error, "use the primary in JETMESH_DATABASE_URL")
@@ -111,7 +112,7 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 var checkIndexes = check{"schema.indexes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var missing []string
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
-		missing, err = e.Schema.MissingIndexes(ctx, tx)
+		missing, err = operator.Schema(e.Schema).MissingIndexes(ctx, tx)
 		return err
 	})
 	if err != nil {
@@ -149,7 +150,7 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 	}
 	defer conn.Release()
 	all, err := e.Schema.MigrationStatus(ctx, conn.Conn())
-	var wrong *outbox.SchemaError
+	var wrong *store.SchemaError
 	if errors.As(err, &wrong) {
 		f := ok("%s", wrong.Reason).level(Error, "use the jetmesh version and the schema name with which it was migrated")
 		return []Finding{f}, nil
@@ -168,7 +169,7 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 	}
 	f := ok("schema %s is at version %d of %d", e.Schema, version, wanted).fact("schema", string(e.Schema)).fact("version", version).fact("wanted", wanted)
 	switch {
-	case errors.Is(e.Schema.ValidateMigrations(ctx, conn.Conn()), outbox.ErrMetaEmpty):
+	case errors.Is(e.Schema.ValidateMigrations(ctx, conn.Conn()), operator.ErrMetaEmpty):
 		f.Found = fmt.Sprintf("table %s.meta is empty: no event can be written or relayed", e.Schema)
 		f = f.level(Error, "run `jetmesh migrate up`")
 	case version > wanted:

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
@@ -177,7 +178,7 @@ func (h *Checker) checkSchema(ctx context.Context) error {
 	if lacking != "" {
 		return errors.New("the database user lacks grants: " + lacking)
 	}
-	if wrong := (*outbox.SchemaError)(nil); err == nil || errors.As(err, &wrong) {
+	if wrong := (*store.SchemaError)(nil); err == nil || errors.As(err, &wrong) {
 		return err
 	}
 	h.Logger.Debug().Err(err).Msg("ask Postgres whether the process is ready")

@@ -11,10 +11,10 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // Facts are what is known of a mesh, besides the state of each subscription. The maps' keys are subscriptions' names,
@@ -28,7 +28,7 @@ type Facts struct {
 	Running     map[string]bool // nil if the processes could not be read
 	Errors      []lasterror.Report
 	Failures    map[string]Failures
-	Held        []outbox.HeldAggregate // of one outbox
+	Held        []operator.HeldAggregate // of one outbox
 	Oldest      Oldest
 	Endpoints   map[string][]Endpoint
 	Queues      Queues

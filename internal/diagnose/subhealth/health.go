@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
-	"jetmesh/outbox"
 )
 
 // Health is the verdict on a subscription or a subscriber. Its JSON is that of the admin API's SubscriptionHealth.
@@ -38,8 +38,8 @@ type Condition struct {
 	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
 	Facts     map[string]any `json:"-"` // for doctor's JSON
 
-	Head         *outbox.HeldAggregate `json:"-"` // the aggregate whose events have waited too long behind one
-	MissingTypes []string              `json:"-"` // of Unhandled: the types, if processes report them
+	Head         *operator.HeldAggregate `json:"-"` // the aggregate whose events have waited too long behind one
+	MissingTypes []string                `json:"-"` // of Unhandled: the types, if processes report them
 }
 
 // The states. Causes come before their consequences.

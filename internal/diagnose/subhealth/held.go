@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/outbox"
 )
 
 const (
@@ -24,11 +24,11 @@ func unorderedRemedy(subscription string) string {
 	return fmt.Sprintf("Only if the events are independent jobs, run `jetmesh subs set %s --unordered`, and set Unordered in the code", subscription)
 }
 
-func readHeld(ctx context.Context, from Sources) ([]outbox.HeldAggregate, error) {
+func readHeld(ctx context.Context, from Sources) ([]operator.HeldAggregate, error) {
 	if from.DB == nil {
 		return nil, nil
 	}
-	held, err := from.Schema.HeldAggregates(ctx, from.DB, maxHeld)
+	held, err := operator.Schema(from.Schema).HeldAggregates(ctx, from.DB, maxHeld)
 	if isMissingOrDenied(err) {
 		return nil, nil
 	}
@@ -50,7 +50,7 @@ func (s *subject) held() {
 	if s.sub.Durable == nil || s.waitsOnPurpose() {
 		return
 	}
-	var worst outbox.HeldAggregate
+	var worst operator.HeldAggregate
 	others := -1
 	for _, h := range s.Held {
 		if h.Blocked >= heldAfter && slices.Contains(s.sub.Consumers, h.Consumer) {
@@ -79,7 +79,7 @@ func (s *subject) longLine() {
 	if s.sub.Durable == nil || s.waitsOnPurpose() || s.waiting >= s.handlers[name] || s.Now.Sub(s.servedSince[name]) < heldAfter {
 		return
 	}
-	var worst outbox.HeldAggregate
+	var worst operator.HeldAggregate
 	for _, h := range s.Held {
 		if h.HeadInProgress && h.Blocked == 0 && h.Oldest > worst.Oldest && slices.Contains(s.sub.Consumers, h.Consumer) {
 			worst = h

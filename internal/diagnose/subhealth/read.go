@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/upkeep"
@@ -94,7 +95,7 @@ func Read(ctx context.Context, from Sources, subs []meshtype.SubscriptionState) 
 		f.Queues = queues
 		return errors.Join(err, queuesErr)
 	})
-	var postponed []outbox.FailureGroup
+	var postponed []operator.FailureGroup
 	read("postponed events", func() (err error) {
 		postponed, err = failureRows(ctx, from)
 		// Events are held only behind a failed row or a message, so an idle mesh is spared the query.
@@ -137,11 +138,11 @@ func (f *Facts) readFailures(ctx context.Context, from Sources) (err error) {
 	})
 }
 
-func failureRows(ctx context.Context, from Sources) ([]outbox.FailureGroup, error) {
+func failureRows(ctx context.Context, from Sources) ([]operator.FailureGroup, error) {
 	if from.DB == nil {
 		return nil, nil
 	}
-	groups, _, err := from.Schema.FailureGroups(ctx, from.DB, outbox.GroupFilter{})
+	groups, _, err := operator.Schema(from.Schema).FailureGroups(ctx, from.DB, operator.GroupFilter{})
 	if isMissingOrDenied(err) {
 		return nil, nil
 	}
@@ -149,7 +150,7 @@ func failureRows(ctx context.Context, from Sources) ([]outbox.FailureGroup, erro
 }
 
 // addPostponed adds the events that wait in their rows, as far as they outnumber those whose records say so.
-func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []meshtype.SubscriptionState) {
+func (f *Facts) addPostponed(groups []operator.FailureGroup, subs []meshtype.SubscriptionState) {
 	inRows, planned := map[string]int{}, map[string]int{}
 	for _, g := range groups {
 		if g.Postponed == 0 {

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -53,7 +54,7 @@ func (s Sources) addHeld(ctx context.Context, sub *client.Subscription) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, heldAggregatesTimeout)
 	defer cancel()
-	held, _ := s.Schema.HeldAggregates(ctx, s.DB, MaxBlocked, sub.Consumers...)
+	held, _ := operator.Schema(s.Schema).HeldAggregates(ctx, s.DB, MaxBlocked, sub.Consumers...)
 	for _, h := range held {
 		switch i := slices.IndexFunc(sub.BlockedAggregates, func(b client.BlockedAggregate) bool { return b.EventId == h.Head }); {
 		case h.Head == "": // no event holds the aggregate any more, so it is about to be released

@@ -7,29 +7,29 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
-	"jetmesh/outbox"
 )
 
 // withoutCopy names the count of published events that have no copy yet.
 const withoutCopy = "withoutCopy"
 
 // CountQuery selects the states that a description counts. The others need scans of large tables.
-func CountQuery(runs []roster.Run) outbox.Query {
+func CountQuery(runs []roster.Run) operator.Query {
 	states := []string{eventstate.Waiting, eventstate.Running, eventstate.Retrying, eventstate.Exhausted, eventstate.Skipped}
-	return outbox.Query{States: states, Running: RunningIDs(runs)}
+	return operator.Query{States: states, Running: RunningIDs(runs)}
 }
 
 // RowCounts count one outbox's events by state.
 type RowCounts struct {
-	ByConsumer map[string][]outbox.StateCount
-	capped     map[string][]string // as in [outbox.StateCounts], and also for withoutCopy
+	ByConsumer map[string][]operator.StateCount
+	capped     map[string][]string // as in [operator.StateCounts], and also for withoutCopy
 	uncopied   map[string]int      // by consumer
 }
 
 // NewRowCounts joins the counts of the outbox and of its topic log.
-func NewRowCounts(counts outbox.StateCounts, uncopied published.Uncopied) RowCounts {
-	r := RowCounts{ByConsumer: map[string][]outbox.StateCount{}, capped: map[string][]string{withoutCopy: uncopied.Capped}, uncopied: uncopied.ByConsumer}
+func NewRowCounts(counts operator.StateCounts, uncopied published.Uncopied) RowCounts {
+	r := RowCounts{ByConsumer: map[string][]operator.StateCount{}, capped: map[string][]string{withoutCopy: uncopied.Capped}, uncopied: uncopied.ByConsumer}
 	maps.Copy(r.capped, counts.Capped)
 	for _, c := range counts.Counts {
 		r.ByConsumer[c.Consumer] = append(r.ByConsumer[c.Consumer], c)

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
@@ -20,7 +21,7 @@ type Log struct {
 	Unnumbered, Due, Uncopied Backlog
 
 	schema    outbox.Schema
-	state     outbox.State
+	state     operator.State
 	ungranted []string // roles that may purge the outbox, as a relay does, but lack a grant on the log
 	readAt    time.Time
 }
@@ -76,7 +77,7 @@ func ReadLog(ctx context.Context, tx pgx.Tx, schema outbox.Schema) (Log, error) 
 	if err != nil || found.RowsAffected() == 0 {
 		return l, err
 	}
-	if l.state, err = schema.State(ctx, tx); err != nil {
+	if l.state, err = operator.Schema(schema).State(ctx, tx); err != nil {
 		return l, err
 	}
 	return l, tx.QueryRow(ctx, rolesWithoutGrantSQL, name).Scan(&l.ungranted)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"go.opentelemetry.io/otel"
 
 	"jetmesh/internal/engine/bus"
@@ -12,9 +13,13 @@ import (
 )
 
 // idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
-func idleDelivery() *delivery {
+func idleDelivery(tb testing.TB) *delivery {
+	m, err := mesh.New(new(nats.Conn), mesh.Config{})
+	if err != nil {
+		tb.Fatal(err)
+	}
 	sub := Subscription{Name: "orders", Routes: map[Route]Handler{{"orders", mesh.AnyType}: nil}}
-	pool := &Pool{bus: new(bus.Bus), meters: newMeters()}
+	pool := &Pool{bus: bus.New(m), meters: newMeters()}
 	return &delivery{
 		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.forSubscription(&sub)},
 		facts: facts{
@@ -36,14 +41,14 @@ func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
 	if spans.DefaultProvider == nil || spans.Tracer(otel.GetTracerProvider()) != nil {
 		t.Fatal("the global provider, which nobody has set, is taken for one")
 	}
-	ctx, d := t.Context(), idleDelivery()
+	ctx, d := t.Context(), idleDelivery(t)
 	if n := testing.AllocsPerRun(1000, func() { measureSpans(ctx, d) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
 func BenchmarkMeasuringWithoutTracing(b *testing.B) {
-	ctx, d := b.Context(), idleDelivery()
+	ctx, d := b.Context(), idleDelivery(b)
 	b.ReportAllocs()
 	for b.Loop() {
 		measureSpans(ctx, d)

@@ -8,7 +8,7 @@ import (
 
 func TestWaitForATurnIsBusyButNotShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := idleDelivery()
+		d := idleDelivery(t)
 		d.share.tenant = &tenant{}
 		d.r.began = time.Now()
 		d.deadline.Store(int64(abandonAfter))

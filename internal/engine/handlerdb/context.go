@@ -7,7 +7,7 @@ import (
 
 type committedEarlyKey struct{}
 
-// AfterEarlyCommit marks the context of an event whose last attempt failed with [CodeCommittedEarly].
+// AfterEarlyCommit marks the context of an event whose last attempt failed with invoke.CodeCommittedEarly.
 func AfterEarlyCommit(ctx context.Context) context.Context {
 	return context.WithValue(ctx, committedEarlyKey{}, true)
 }

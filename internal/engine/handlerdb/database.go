@@ -12,7 +12,7 @@ type Database interface {
 	Outage() string
 	// Shared reports whether the database is a single connection, on which handlers take turns.
 	Shared() bool
-	// Inbox returns the value of [InboxHeader] for the handler's outcomes.
+	// Inbox returns the value of wire.InboxHeader for the handler's outcomes.
 	Inbox() string
 	// Name returns database.schema, or "" before a handler has learned the database's identity.
 	Name() string

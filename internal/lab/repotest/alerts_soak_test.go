@@ -28,6 +28,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/promtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -248,7 +249,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 	w.await("Prometheus to have scraped the mesh", func(map[string]promtest.Alert) bool { return w.prom.Query("jetmesh_durable_idle_seconds") == 3 })
 	w.await("all to be well", quiet)
 
-	operator := outbox.Operator{DB: w.env.Pool, Mesh: w.m}
+	op := operator.Operator{DB: w.env.Pool, Mesh: w.m}
 	commands := command.Commands{Mesh: w.m}
 	dead, err := w.m.JetStream().Stream(ctx, w.m.Names.DeadStream())
 	w.must(err)
@@ -291,7 +292,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 		{"JetmeshEventsWithoutOwner", [2]string{"schema", "mesh"}, func() func() {
 			id := w.write("nobody", "fine", 1)
 			return func() {
-				_, err := operator.Skip(ctx, id, outbox.Action{By: "test"})
+				_, err := op.Skip(ctx, id, operator.Action{By: "test"})
 				w.must(err)
 			}
 		}},
@@ -317,7 +318,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 		{"JetmeshEventsExhausted", [2]string{"schema", "mesh"}, func() func() {
 			id := w.write("orders", "dies", 1)
 			return func() {
-				_, err := operator.Skip(ctx, id, outbox.Action{By: "test"})
+				_, err := op.Skip(ctx, id, operator.Action{By: "test"})
 				w.must(err)
 			}
 		}},
@@ -360,7 +361,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 				_, err := webhook.NewStates(w.m).Enable(ctx, "webhook", "default", "test", "")
 				w.must(err)
 				time.Sleep(3 * time.Second) // a process looks at the endpoint's state every 2 s; an event that comes sooner is put off for minutes
-				_, err = operator.Replay(ctx, id, outbox.Action{By: "test", ResetRetries: true})
+				_, err = op.Replay(ctx, id, operator.Action{By: "test", ResetRetries: true})
 				w.must(err)
 			}
 		}},
@@ -376,7 +377,7 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 			id := w.env.Write(e)[0].Row.ID
 			return func() {
 				w.removeRule()
-				_, err := operator.Skip(ctx, id, outbox.Action{By: "test"})
+				_, err := op.Skip(ctx, id, operator.Action{By: "test"})
 				w.must(err)
 			}
 		}},

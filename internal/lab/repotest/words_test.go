@@ -78,7 +78,7 @@ func eachSource(t *testing.T, extensions []string, visit func(path string, sourc
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || d.Name() == ".git" || filepath.ToSlash(path) == "../../../outbox/migrations") {
+		if d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || d.Name() == ".git" || filepath.ToSlash(path) == "../../../internal/outbox/schema/migrations") {
 			return filepath.SkipDir
 		}
 		ext := filepath.Ext(path)

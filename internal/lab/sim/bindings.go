@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -89,10 +90,10 @@ func (w *world) chooseCopy() bool {
 	if state.asked.IsZero() {
 		state.asked = time.Now()
 	}
-	err := w.direct(w.databases[0], func(ctx context.Context, i *instance, op outbox.Operator) error {
-		opts := outbox.MoveOptions{Inbox: outbox.Database{DB: op.DB}, ToInbox: outbox.Database{DB: i.pools[w.further]}}
+	err := w.direct(w.databases[0], func(ctx context.Context, i *instance, op operator.Operator) error {
+		opts := operator.MoveOptions{Inbox: operator.Database{DB: op.DB}, ToInbox: operator.Database{DB: i.pools[w.further]}}
 		for _, db := range w.databases[1:] {
-			opts.Outboxes = append(opts.Outboxes, outbox.Database{DB: i.pools[db]})
+			opts.Outboxes = append(opts.Outboxes, operator.Database{DB: i.pools[db]})
 		}
 		_, err := op.Move(ctx, mesh.Move{From: counted.Consumer, To: counted.Consumer, Wait: 40 * time.Second}, opts)
 		return err

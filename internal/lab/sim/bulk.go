@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 func replayConsumer(w *world, l line) bool {
@@ -33,9 +33,9 @@ func replayConsumer(w *world, l line) bool {
 
 func giveUp(w *world, l line) bool {
 	db, consumer := w.database(l.arg("at")), l.target()
-	var done outbox.GivenUp
-	err := w.direct(db, func(ctx context.Context, _ *instance, op outbox.Operator) (err error) {
-		done, err = op.GiveUp(ctx, outbox.Unwanted{Consumer: consumer}, outbox.Action{By: "operator"})
+	var done operator.GivenUp
+	err := w.direct(db, func(ctx context.Context, _ *instance, op operator.Operator) (err error) {
+		done, err = op.GiveUp(ctx, operator.Unwanted{Consumer: consumer}, operator.Action{By: "operator"})
 		return err
 	})
 	f := w.observe()
@@ -53,5 +53,5 @@ func giveUp(w *world, l line) bool {
 	if consumer == "flow-ship" && err == nil {
 		stateOf[flowState](w).givenUp = true
 	}
-	return done != outbox.GivenUp{}
+	return done != operator.GivenUp{}
 }

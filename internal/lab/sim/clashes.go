@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/recovery"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -280,20 +281,20 @@ func (w *world) decide(c openClash, choice string) bool {
 	state.choices[c.mark] = cmp.Or(state.choices[c.mark], choice)
 	run := state.choices[c.mark] == runIt && len(w.observe().effectsOf(billing, c.mark)) == 0
 	w.log.Info().Bool("run", run).Msgf("the operator decides the clash of %s", c.mark)
-	err := w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) (err error) {
+	err := w.direct(w.restorable, func(ctx context.Context, _ *instance, op operator.Operator) (err error) {
 		if c.DeadLetter == 0 {
 			decide := op.Skip
 			if run {
 				decide = op.Replay
 			}
-			if _, err := decide(ctx, c.EventID, outbox.Action{By: "operator"}); !errors.Is(err, outbox.ErrNotFound) {
+			if _, err := decide(ctx, c.EventID, operator.Action{By: "operator"}); !errors.Is(err, outbox.ErrNotFound) {
 				return err
 			}
 		}
 		if !run {
 			return upkeep.Discard(ctx, op.Mesh, c.letter, "operator")
 		}
-		_, err = op.ReplayDead(ctx, c.letter, outbox.Action{By: "operator"})
+		_, err = op.ReplayDead(ctx, c.letter, operator.Action{By: "operator"})
 		return err
 	})
 	state.decided[c.mark] = state.decided[c.mark] || err == nil
@@ -378,9 +379,9 @@ func checkRepeatsAreLogged(w *world, f *facts) {
 		if id == "" {
 			continue
 		}
-		_, log, err := outbox.Get(call(), w.restorable.pool, id)
+		_, log, err := operator.DefaultSchema.Get(call(), w.restorable.pool, id)
 		check(err)
-		if !slices.ContainsFunc(log, func(a outbox.Attempt) bool { return action.RepeatOf(a.ErrorMessage) != "" }) {
+		if !slices.ContainsFunc(log, func(a operator.Attempt) bool { return action.RepeatOf(a.ErrorMessage) != "" }) {
 			plain[o.mark]++
 		}
 		if w.checks("not-handled", false, billing, o.id) && plain[o.mark] > 1 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -55,8 +56,8 @@ func replayFollowUps(w *world, _ line) bool {
 	var ids []string
 	check(w.restorable.pool.QueryRow(call(), `select array(select id::text from mesh.outbox where status = 'failed')`).Scan(&ids))
 	for _, id := range ids {
-		check(w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) error {
-			_, err := op.Replay(ctx, id, outbox.Action{})
+		check(w.direct(w.restorable, func(ctx context.Context, _ *instance, op operator.Operator) error {
+			_, err := op.Replay(ctx, id, operator.Action{})
 			return err
 		}))
 	}

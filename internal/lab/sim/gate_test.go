@@ -30,8 +30,8 @@ var oldFaults = []oldFault{
 	{"subscribing after a lost store moves the place", "subscribe-after-a-lost-store", [][3]string{
 		{"internal/operator/topics/subscribe.go", "!known && len(reports) == 0:", "!FAULT && @"}}},
 	{"an edited event's dead letter can be replayed", "dead-letter-of-an-edited-event", [][3]string{
-		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
-		{"outbox/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
+		{"internal/operator/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
+		{"internal/operator/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
 	{"a process without a slot keeps its events", "starved-process-gets-its-event-back", [][3]string{
 		{"internal/engine/limiter/permits.go", "starved = time.Since", "starved = !FAULT && time.Since"}}},
 	{"handlers start during a pause", "pause-during-a-freeze", [][3]string{
@@ -43,13 +43,13 @@ var oldFaults = []oldFault{
 	{"an open transaction holds up all due events", "open-transaction-has-a-due-key", [][3]string{
 		{"internal/outbox/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
 	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
-		{"outbox/replace.go", "r.row.Status != StatusSkipped {", "!FAULT && @"}}},
+		{"internal/operator/replace.go", "r.row.Status != store.StatusSkipped {", "!FAULT && @"}}},
 	{"an event keeps its number although another commits first", "event-is-written-first-and-commits-last", [][3]string{
-		{"outbox/migrations/0060_one_order.up.sql", "not moves and behind is null", "SQL_FAULT or @"}}},
+		{"internal/outbox/schema/migrations/0060_one_order.up.sql", "not moves and behind is null", "SQL_FAULT or @"}}},
 	{"a written event does not wait for a published one", "write-follows-a-publish", [][3]string{
-		{"outbox/migrations/0060_one_order.up.sql", "has_topics then", "not SQL_FAULT and @"}}},
+		{"internal/outbox/schema/migrations/0060_one_order.up.sql", "has_topics then", "not SQL_FAULT and @"}}},
 	{"a later event leaves a debounced one waiting", "event-follows-a-debounced-one", [][3]string{
-		{"outbox/migrations/0060_one_order.up.sql", "has_debounced and current_setting", "not SQL_FAULT and @"}}},
+		{"internal/outbox/schema/migrations/0060_one_order.up.sql", "has_debounced and current_setting", "not SQL_FAULT and @"}}},
 	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
 		{"internal/outbox/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withOwnersOf(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
 	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{
@@ -65,7 +65,7 @@ var oldFaults = []oldFault{
 	{"a reset that is repeated after a deploy empties nothing", "reset-is-repeated-after-a-deploy", [][3]string{
 		{"internal/operator/topics/rebuild_reset.go", "!slices.ContainsFunc(processes, isNew), err", "FAULT || @"}}},
 	{"a skipped reply does not flag its flow", "reply-to-a-flow-is-skipped", [][3]string{
-		{"outbox/flowskips.go", "if len(ids) == 0 {", "if FAULT || len(ids) == 0 {"}}},
+		{"internal/operator/flowskips.go", "if len(ids) == 0 {", "if FAULT || len(ids) == 0 {"}}},
 	{"a new timing applies to the times of an outage", "schedule-changes-during-an-outage", [][3]string{
 		{"internal/recurring/former.go", "range former {", "@ if FAULT { break }"}}},
 	{"a resume drops the times that were overdue", "schedule-is-paused-while-overdue", [][3]string{

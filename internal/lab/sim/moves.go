@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // moves gives the consumer orders to a subscription of another name, and then deploys that name.
@@ -51,10 +51,10 @@ func move(w *world, _ line) bool {
 			state.lasts = nil
 		}
 	}()
-	state.err = w.direct(w.databases[0], func(ctx context.Context, i *instance, op outbox.Operator) error {
-		opts := outbox.MoveOptions{Inbox: outbox.Database{DB: i.home()}}
+	state.err = w.direct(w.databases[0], func(ctx context.Context, i *instance, op operator.Operator) error {
+		opts := operator.MoveOptions{Inbox: operator.Database{DB: i.home()}}
 		for _, db := range w.databases[1:] {
-			opts.Outboxes = append(opts.Outboxes, outbox.Database{DB: i.pools[db]})
+			opts.Outboxes = append(opts.Outboxes, operator.Database{DB: i.pools[db]})
 		}
 		_, err := op.Move(ctx, mesh.Move{From: r.subscription, To: state.to, Wait: 40 * time.Second}, opts)
 		return err

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 const adminHost = "admin.test"
@@ -83,7 +83,7 @@ func call() context.Context { return within(time.Minute) }
 
 // direct runs a command that connects to the servers itself, like `jetmesh subs`. Its connections can have the faults of
 // the process "operator".
-func (w *world) direct(db *database, command func(context.Context, *instance, outbox.Operator) error) error {
+func (w *world) direct(db *database, command func(context.Context, *instance, operator.Operator) error) error {
 	i := w.newInstance("operator")
 	defer i.wire.cut(true)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
@@ -96,7 +96,7 @@ func (w *world) direct(db *database, command func(context.Context, *instance, ou
 	*armed = nil
 	nc := must(i.connect())
 	defer nc.Close()
-	err := command(ctx, i, outbox.Operator{DB: i.pools[db], Mesh: must(mesh.New(nc, mesh.Config{Logger: i.log}))})
+	err := command(ctx, i, operator.Operator{DB: i.pools[db], Mesh: must(mesh.New(nc, mesh.Config{Logger: i.log}))})
 	w.log.Info().Err(err).Msg("the command has ended")
 	return err
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // ordering makes the subscriptions ordered, and changes that while they run.
@@ -45,7 +45,7 @@ func reorder(w *world, l line) bool {
 	}
 	for _, r := range handlers {
 		ordered := to == "yes"
-		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
+		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op operator.Operator) error {
 			return engine.Of(op.Mesh).Registry.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered}, 30*time.Second)
 		})
 		if err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 // refills sends a consumer's events to one of its subscriptions again.
@@ -23,17 +23,17 @@ var refills = feature{
 
 func refill(w *world, l line) bool {
 	r, forget := w.readerOrStandIn(l.target()), l.arg("forget") != ""
-	var done outbox.Refilled
+	var done operator.Refilled
 	db := w.database(l.arg("at"))
 	before, _ := all(w.admin(db).Events(call())) // without an answer, nothing is expected
 	began, handled := time.Now(), w.observe()
-	err := w.direct(db, func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
-		opts := outbox.RefillOptions{ForgetNotes: forget, Inbox: outbox.Database{DB: i.home()}}
+	err := w.direct(db, func(ctx context.Context, i *instance, op operator.Operator) (err error) { // a failed refill may have done a part
+		opts := operator.RefillOptions{ForgetNotes: forget, Inbox: operator.Database{DB: i.home()}}
 		done, err = op.Refill(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
 		return err
 	})
 	r.refilledAt = time.Now()
-	if r.repeats != nil && (err != nil || done != outbox.Refilled{}) {
+	if r.repeats != nil && (err != nil || done != operator.Refilled{}) {
 		w.resend(handled, r)
 		for _, e := range w.events {
 			if forget || !r.once {

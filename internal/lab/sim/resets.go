@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/operator"
 	readmodels "jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -101,7 +102,7 @@ func (w *world) askForReset(l line, from string) (answer client.TopicRebuild, er
 	if l.arg("wait") == "" {
 		return w.adminAt(l).RebuildSubscriber(call(), "report", client.TopicRebuildAction{From: from, Reset: true, Force: force})
 	}
-	return answer, w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
+	return answer, w.direct(w.databases[0], func(ctx context.Context, _ *instance, op operator.Operator) error {
 		_, err := readmodels.Operator{Mesh: op.Mesh}.Rebuild(ctx, "report", mesh.FromOldest, readmodels.RebuildOptions{Reset: true, Force: force, Wait: duration(l.arg("wait"))})
 		return cmp.Or(err, errors.New("the operator does not read the answer"))
 	})

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/lab/testkit/faketime"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // restores gives orders, report and the tap a database of their own, and sets it back to a backup. That database has no admin
@@ -291,7 +291,7 @@ func (w *world) recoverLosses(watch time.Duration) bool {
 		state.repairs = append(state.repairs, &span{from: began})
 	}
 	var found, started recovery.Report
-	err := w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) (err error) {
+	err := w.direct(w.restorable, func(ctx context.Context, _ *instance, op operator.Operator) (err error) {
 		if found, err = recovery.Inspect(ctx, op, recovery.Options{}); err != nil {
 			return err
 		}
@@ -329,7 +329,7 @@ func (w *world) acceptPurged() {
 	if !purged || slices.ContainsFunc(w.losses(), func(l *loss) bool { return !l.closed }) {
 		return
 	}
-	_ = w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) error { // the next round tries again
+	_ = w.direct(w.restorable, func(ctx context.Context, _ *instance, op operator.Operator) error { // the next round tries again
 		return recovery.Accept(ctx, op)
 	})
 }
@@ -342,6 +342,6 @@ func (w *world) inspect(db *database) (recovery.Report, error) {
 }
 
 // observer returns an operator whose connections know no faults. The caller closes the one to NATS.
-func (w *world) observer(db *database) outbox.Operator {
-	return outbox.Operator{DB: db.pool, Mesh: must(mesh.New(w.nats.Conn(), mesh.Config{}))}
+func (w *world) observer(db *database) operator.Operator {
+	return operator.Operator{DB: db.pool, Mesh: must(mesh.New(w.nats.Conn(), mesh.Config{}))}
 }

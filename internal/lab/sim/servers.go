@@ -11,9 +11,9 @@ import (
 
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // meets names the request of a handler that is under way when NATS stops.
@@ -48,7 +48,7 @@ var natsWipes = feature{
 
 // applyTopology creates the streams, as an operator may before any process does.
 func (w *world) applyTopology() {
-	_ = w.direct(w.databases[0], func(ctx context.Context, i *instance, op outbox.Operator) error { // otherwise the relays do
+	_ = w.direct(w.databases[0], func(ctx context.Context, i *instance, op operator.Operator) error { // otherwise the relays do
 		cfg := i.meshConfig(mesh.RoleAdmin)
 		return upkeep.AwaitTopology(ctx, must(mesh.New(op.Mesh.Conn(), cfg)), cfg.Topology)
 	})

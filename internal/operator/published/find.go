@@ -55,7 +55,7 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (Page,
 }
 
 // FindByPayload is [Log.Find] for the events that match accepts, or for all if it is nil. Its pages are bounded as those
-// of [outbox.Schema.FindByPayload].
+// of [operator.Schema.FindByPayload].
 func (l Log) FindByPayload(ctx context.Context, q Query, match func(*mesh.Event) bool, limit int, cursor string) (page Page, err error) {
 	before := sortKey{unnumberedPosition, math.MaxInt64}
 	if cursor != "" {

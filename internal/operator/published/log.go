@@ -82,7 +82,7 @@ func (l Log) get(ctx context.Context, column, value string) (Event, error) {
 }
 
 // TimesOf returns the times at which the events of some copies were published, by the ids of the copies. These are the
-// times that [outbox.Query].WrittenFrom compares with. A user who may not read the log gets none.
+// times that [operator.Query].WrittenFrom compares with. A user who may not read the log gets none.
 func (l Log) TimesOf(ctx context.Context, copyIDs []string) (map[string]time.Time, error) {
 	if len(copyIDs) == 0 {
 		return nil, nil
@@ -126,7 +126,7 @@ func (l Log) read(ctx context.Context, read func(reader) error) error {
 	begin := pgx.TxOptions{BeginQuery: "begin isolation level repeatable read read only; " + readcommitted.ReadSettings + "; " + plannerSettings}
 	err := pgx.BeginTxFunc(ctx, l.DB, begin, func(tx pgx.Tx) error { return read(reader{schema, tx}) })
 	if store.SQLState(err) == pgerrcode.UndefinedTable {
-		err = fmt.Errorf("%w: %w", &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", string(schema))}, err)
+		err = fmt.Errorf("%w: %w", &store.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", string(schema))}, err)
 	}
 	if err != nil {
 		return fmt.Errorf("outbox: read published events: %w", err)

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -128,7 +129,7 @@ func TestGapProgressesWhileAnotherTypeIsCopied(t *testing.T) {
 	exec(t, l, `insert into mesh.topic_subscriber (consumer, event_type, place) values ('c', 't0', 0), ('c', 't1', 0), ('other', 't0', 0)`)
 	progress := func() int64 {
 		t.Helper()
-		gaps, err := l.FindGaps(t.Context(), outbox.Query{Consumers: []string{"c"}, Types: []string{"t1"}}, nil)
+		gaps, err := l.FindGaps(t.Context(), operator.Query{Consumers: []string{"c"}, Types: []string{"t1"}}, nil)
 		if err != nil || len(gaps.List) != 1 || gaps.List[0].Last != 17 {
 			t.Fatalf("got %+v, %v; want one gap up to position 17", gaps, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/outbox/line"
 	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/outbox/topiclog"
@@ -129,7 +130,7 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 		default:
 			s.State = NotCopied
 		}
-		if by := (outbox.Row{Event: mesh.Event{ID: s.CopyID}, DuplicateOf: duplicateOf}).ReplacedBy(); by != "" {
+		if by := (store.Row{Event: mesh.Event{ID: s.CopyID}, DuplicateOf: duplicateOf}).ReplacedBy(); by != "" {
 			edited[s.CopyID] = by
 		}
 		e.Subscribers = append(e.Subscribers, s)
@@ -155,7 +156,7 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 // followEdits lets a status describe the last of the edited copies that begin with id. id may be "".
 func (r reader) followEdits(ctx context.Context, s *Status, id string) error {
 	for id != "" {
-		row, _, err := r.Schema.Get(ctx, r.tx, id)
+		row, _, err := operator.Schema(r.Schema).Get(ctx, r.tx, id)
 		if errors.Is(err, outbox.ErrNotFound) {
 			return nil
 		}

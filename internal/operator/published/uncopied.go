@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
@@ -74,7 +75,7 @@ select '', 0, coalesce((select sum(seen) from unnumbered) >= @limit::int or (sel
 // CountUncopied counts the published events that subscribers wait for and have no copy of, so that no list of the outbox
 // has them yet. It applies the query's filters to the future copies, which are pending and waiting.
 // registered adds the subscribers that no relay has stored in this database yet. A user who may not read the log gets none.
-func (l Log) CountUncopied(ctx context.Context, q outbox.Query, registered []Subscriber) (Uncopied, error) {
+func (l Log) CountUncopied(ctx context.Context, q operator.Query, registered []Subscriber) (Uncopied, error) {
 	if !admitsNewCopies(q) {
 		return Uncopied{}, nil
 	}
@@ -102,7 +103,7 @@ func (l Log) CountUncopied(ctx context.Context, q outbox.Query, registered []Sub
 }
 
 // argsOf returns the arguments of withSubscribers and willMatch.
-func argsOf(q outbox.Query, registered []Subscriber) pgx.NamedArgs {
+func argsOf(q operator.Query, registered []Subscriber) pgx.NamedArgs {
 	var consumers, types []string
 	var starts []time.Time
 	for _, s := range registered {
@@ -150,7 +151,7 @@ where l.position is not null or u.event_type is not null order by s.consumer, s.
 
 // FindGaps tells how far the relay must copy before [Log.CountUncopied] finds nothing. It has no cap: if no event
 // matches, it reads all that some subscriber lacks.
-func (l Log) FindGaps(ctx context.Context, q outbox.Query, registered []Subscriber) (gaps Gaps, err error) {
+func (l Log) FindGaps(ctx context.Context, q operator.Query, registered []Subscriber) (gaps Gaps, err error) {
 	if !admitsNewCopies(q) {
 		return Gaps{}, nil
 	}
@@ -168,7 +169,7 @@ func (l Log) FindGaps(ctx context.Context, q outbox.Query, registered []Subscrib
 	return gaps, err
 }
 
-func admitsNewCopies(q outbox.Query) bool {
+func admitsNewCopies(q operator.Query) bool {
 	admits := func(values []string, value string) bool { return len(values) == 0 || slices.Contains(values, value) }
 	ofFailures := len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || q.Planned != nil ||
 		!q.FailedFrom.IsZero()

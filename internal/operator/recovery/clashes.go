@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/meshtype"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 // A Clash is a new event that a subscription has not handled, because a lost or purged event has had its key. Its JSON is that of
@@ -31,7 +31,7 @@ type Clash struct {
 
 // FindClashes lists the clashes that wait for a decision, the oldest first: those of the events of the operator's outbox,
 // and those of the subscriptions that run on its database.
-func FindClashes(ctx context.Context, op outbox.Operator) (clashes []Clash, err error) {
+func FindClashes(ctx context.Context, op operator.Operator) (clashes []Clash, err error) {
 	s := newSurvey(op)
 	if s.mark, err = s.keeper.Inspect(ctx); err != nil {
 		return nil, err

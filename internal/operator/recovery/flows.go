@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -112,7 +113,7 @@ func (v *Vanished) dropSentReminders(ctx context.Context, db database) error {
 func (v *Vanished) ForgottenUndos() int { return len(v.reminders) }
 
 // RemindFlows tells the database's flows of their vanished undos, so that they do not end as done. It is safe to repeat.
-func RemindFlows(ctx context.Context, op outbox.Operator, v Vanished) error {
+func RemindFlows(ctx context.Context, op operator.Operator, v Vanished) error {
 	if len(v.reminders) == 0 {
 		return nil
 	}
@@ -133,7 +134,7 @@ func RemindFlows(ctx context.Context, op outbox.Operator, v Vanished) error {
 }
 
 // noteRestore makes the database's flows wait for the end of the repair before they rely on an answer.
-func noteRestore(ctx context.Context, op outbox.Operator) error {
+func noteRestore(ctx context.Context, op operator.Operator) error {
 	db := databaseOf(op)
 	if _, err := db.Exec(ctx, db.schema.SQL(flowstore.NoteRestore)); err != nil {
 		return fmt.Errorf("tell flows of the restore: %w", err)

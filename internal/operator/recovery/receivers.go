@@ -8,9 +8,9 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
@@ -26,7 +26,7 @@ type receiver struct {
 // receivers are listed by consumer.
 type receivers map[string][]receiver
 
-func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
+func readReceivers(ctx context.Context, op operator.Operator) (receivers, error) {
 	subs, err := engine.Of(op.Mesh).Registry.Subscriptions(ctx)
 	if err != nil {
 		return nil, err

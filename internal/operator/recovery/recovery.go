@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
@@ -29,7 +30,7 @@ type Options struct {
 
 // A survey is what the mesh knows about one database.
 type survey struct {
-	op     outbox.Operator
+	op     operator.Operator
 	store  marks.Store
 	keeper marks.Keeper
 
@@ -57,8 +58,8 @@ type database struct {
 	schema outbox.Schema
 }
 
-func databaseOf(op outbox.Operator) database {
-	db := database{readcommitted.DB{Pool: op.DB}, op.Schema}
+func databaseOf(op operator.Operator) database {
+	db := database{readcommitted.DB{Pool: op.DB}, outbox.Schema(op.Schema)}
 	if db.schema == "" {
 		db.schema = outbox.DefaultSchema
 	}
@@ -69,13 +70,13 @@ func (db database) QueryRow(ctx context.Context, statement string, args []any, d
 	return db.DB.QueryRow(ctx, db.schema.SQL(statement), args...).Scan(dest...)
 }
 
-func newSurvey(op outbox.Operator) *survey {
+func newSurvey(op operator.Operator) *survey {
 	store := marks.In(engine.Of(op.Mesh).Registry.Checkpoints.Bucket, op.Mesh.Now)
 	return &survey{op: op, store: store, keeper: marks.Keeper{Store: store, DB: databaseOf(op)}}
 }
 
 // Inspect reports what the operator's database has lost, and how far its repair has come. It changes nothing.
-func Inspect(ctx context.Context, op outbox.Operator, opts Options) (Report, error) {
+func Inspect(ctx context.Context, op operator.Operator, opts Options) (Report, error) {
 	s := newSurvey(op)
 	if err := s.read(ctx, opts); err != nil {
 		return Report{}, err
@@ -97,7 +98,7 @@ func Inspect(ctx context.Context, op outbox.Operator, opts Options) (Report, err
 }
 
 // Start approves the repair, which the relays then carry out. It is safe to repeat.
-func Start(ctx context.Context, op outbox.Operator, opts Options) (Report, error) {
+func Start(ctx context.Context, op operator.Operator, opts Options) (Report, error) {
 	before, err := Inspect(ctx, op, opts)
 	if err := cmp.Or(err, before.Refusal); err != nil || len(before.Subscribers) == 0 {
 		return before, err
@@ -160,7 +161,7 @@ func (s *survey) checkRoom(ctx context.Context, all marks.Losses) error {
 }
 
 // Accept ends the database's losses without a repair, or without the rest of one.
-func Accept(ctx context.Context, op outbox.Operator) error {
+func Accept(ctx context.Context, op operator.Operator) error {
 	s := newSurvey(op)
 	if err := s.read(ctx, Options{}); err != nil {
 		return err
@@ -221,7 +222,7 @@ func (s *survey) readOutboxes(ctx context.Context) error {
 		if ok && (!registry.HasSuccessor(info) || slices.Contains(s.mark.Sources, source)) {
 			databases[source] = ""
 			s.outboxes[source] = knownOutbox{
-				recorded: outbox.RecordedOutbox(info.Config.Metadata),
+				recorded: operator.RecordedOutbox(info.Config.Metadata),
 				active:   info.NumWaiting+info.NumAckPending > 0,
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/outbox"
 )
 
 // A database that only publishes has no mark. Its relay's lease shows a restore instead, until a relay has run there again.
@@ -89,7 +89,7 @@ func (s *survey) readRewinds(ctx context.Context) (err error) {
 }
 
 // NoteVanished stores the period in which the operator's database has lost events, if it has, and ends its outbox's alarm.
-func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
+func NoteVanished(ctx context.Context, op operator.Operator, v Vanished) error {
 	s := newSurvey(op)
 	if err := s.read(ctx, Options{}); err != nil {
 		return err

@@ -18,9 +18,9 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/message/cloudevent"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 const (
@@ -104,7 +104,7 @@ select array(
 
 // FindVanished reads the headers of the whole events stream, and looks up the rows of the outbox's own messages. wentBackTo
 // is as in [Report].
-func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time) (v Vanished, err error) {
+func FindVanished(ctx context.Context, op operator.Operator, wentBackTo time.Time) (v Vanished, err error) {
 	db, m := databaseOf(op), op.Mesh
 	var sources []string
 	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}'),
@@ -139,7 +139,7 @@ func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time)
 }
 
 // search adds the stream's vanished events. It returns the sequence of the outbox's first message.
-func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstream.Stream, sources []string, all receivers) (first uint64, err error) {
+func (v *Vanished) search(ctx context.Context, op operator.Operator, stream jetstream.Stream, sources []string, all receivers) (first uint64, err error) {
 	db, m, state := databaseOf(op), op.Mesh, stream.CachedInfo().State
 	v.SearchedSince = state.FirstTime.UTC()
 	messages := streamread.Source{JS: m.JetStream(), Stream: m.Names.EventsStream(), Subject: m.Names.Prefix() + ".events.>", HeadersOnly: true, Opened: stream}

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -39,10 +40,10 @@ func TestCopyKeepsItsPositionInEditsAndRebuilds(t *testing.T) {
 		}
 		return again
 	}
-	op, last := outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}, first
+	op, last := operator.Operator{DB: e.Pool, Mesh: e.op.Mesh}, first
 	for range 2 {
 		e.AwaitStatus(last.ID, outbox.StatusFailed)
-		_, err := op.Replace(t.Context(), last.ID, outbox.Edit{Payload: []byte("2")}, outbox.Action{By: "ada"})
+		_, err := meshtest.Replace(t.Context(), op, last.ID, operator.Edit{Payload: []byte("2")}, operator.Action{By: "ada"})
 		e.check(err)
 		last = next()
 	}
@@ -55,7 +56,7 @@ func TestCopyKeepsItsPositionInEditsAndRebuilds(t *testing.T) {
 	}
 	e.resume()
 	next()
-	if _, err := op.Replay(t.Context(), last.ID, outbox.Action{By: "ada"}); !outbox.Refused(err) || !strings.Contains(err.Error(), "a rebuild") {
+	if _, err := op.Replay(t.Context(), last.ID, operator.Action{By: "ada"}); !operator.Refused(err) || !strings.Contains(err.Error(), "a rebuild") {
 		t.Errorf("replay of an edit from before the rebuild: got %v, want a refusal", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -170,14 +171,14 @@ func TestGiveUpUnsubscribes(t *testing.T) {
 	e.publish(1, 5)
 	meshtest.Await(t, "the copies", func() bool { return e.count("mesh.outbox") == 5 })
 	for _, c := range []struct {
-		outbox.Unwanted
-		want outbox.GivenUp
+		operator.Unwanted
+		want operator.GivenUp
 	}{
-		{outbox.Unwanted{Consumer: "fax", Before: time.Now().Add(-time.Hour)}, outbox.GivenUp{}},
-		{outbox.Unwanted{Consumer: "fax", Types: []string{"other"}}, outbox.GivenUp{Unsubscribed: 1}},
-		{outbox.Unwanted{Consumer: "fax"}, outbox.GivenUp{Unsubscribed: 1, Unpublished: 5}},
+		{operator.Unwanted{Consumer: "fax", Before: time.Now().Add(-time.Hour)}, operator.GivenUp{}},
+		{operator.Unwanted{Consumer: "fax", Types: []string{"other"}}, operator.GivenUp{Unsubscribed: 1}},
+		{operator.Unwanted{Consumer: "fax"}, operator.GivenUp{Unsubscribed: 1, Unpublished: 5}},
 	} {
-		if got, err := (outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}).GiveUp(ctx, c.Unwanted, outbox.Action{}); err != nil || got != c.want {
+		if got, err := (operator.Operator{DB: e.Pool, Mesh: e.op.Mesh}).GiveUp(ctx, c.Unwanted, operator.Action{}); err != nil || got != c.want {
 			t.Errorf("%+v: got %+v and error %v, want %+v", c.Unwanted, got, err, c.want)
 		}
 	}
@@ -196,7 +197,7 @@ func TestAMovedConsumerKeepsItsPlace(t *testing.T) {
 	e.expectSeen([2]int{4, 6})
 	stop()
 	e.publish(7, 9)
-	_, err := outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}.Move(t.Context(), mesh.Move{From: "loyalty", To: "points"}, outbox.MoveOptions{})
+	_, err := operator.Operator{DB: e.Pool, Mesh: e.op.Mesh}.Move(t.Context(), mesh.Move{From: "loyalty", To: "points"}, operator.MoveOptions{})
 	e.check(err)
 	moved := e.loyalty(mesh.FromOldest) // the new owner's start must not apply
 	moved.Name = "points"
@@ -221,7 +222,7 @@ func copyWithBacklog(t *testing.T) *env {
 func TestAnAdoptedCopyGoesOn(t *testing.T) {
 	t.Parallel()
 	e := copyWithBacklog(t)
-	op := outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}
+	op := operator.Operator{DB: e.Pool, Mesh: e.op.Mesh}
 	meshtest.Await(t, "the adoption", func() bool {
 		adoption, err := op.Adoption(t.Context())
 		return err == nil && op.Adopt(t.Context(), adoption) == nil
@@ -237,7 +238,7 @@ func TestAnAdoptedCopyGoesOn(t *testing.T) {
 func TestADetachedCloneDeliversOnlyItsOwnEvents(t *testing.T) {
 	t.Parallel()
 	e := copyWithBacklog(t)
-	_, err := outbox.DefaultSchema.Detach(t.Context(), e.Pool)
+	_, err := operator.DefaultSchema.Detach(t.Context(), e.Pool)
 	e.check(err)
 	e.exec(`truncate seen, mesh.inbox`)
 	e.relay()

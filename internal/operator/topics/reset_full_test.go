@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -53,8 +54,8 @@ func TestCopyOfAnEarlierRunHasNoEffectAfterAReset(t *testing.T) {
 	}
 
 	// This outbox does not know of the run, so it still sends its copy of run 0.
-	op := outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}
-	sent, err := op.Refill(t.Context(), "loyalty", "loyalty", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{ForgetNotes: true})
+	op := operator.Operator{DB: e.Pool, Mesh: e.op.Mesh}
+	sent, err := op.Refill(t.Context(), "loyalty", "loyalty", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{ForgetNotes: true})
 	e.check(err)
 	if sent.Published != 1 {
 		t.Fatalf("got %+v, want one event", sent)

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -108,7 +109,7 @@ func TestResetDoesNotTakeErasedCopiesForWrittenEvents(t *testing.T) {
 
 func TestResetAfterASkipNeedsForce(t *testing.T) {
 	t.Parallel()
-	for _, how := range []string{outbox.OpSkip, outbox.OpDispatch, "give up"} {
+	for _, how := range []string{operator.OpSkip, operator.OpDispatch, "give up"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
 			e, ctx := newEnv(t), t.Context()
@@ -127,12 +128,12 @@ func TestResetAfterASkipNeedsForce(t *testing.T) {
 			if at := e.registration().Marks.SkippedAt; !at.IsZero() {
 				t.Fatalf("the relay's own skip is marked, at %s", at)
 			}
-			op := outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}
+			op := operator.Operator{DB: e.Pool, Mesh: e.op.Mesh}
 			if how == "give up" {
-				_, err := op.GiveUp(ctx, outbox.Unwanted{Consumer: "loyalty", Before: time.Now()}, outbox.Action{})
+				_, err := op.GiveUp(ctx, operator.Unwanted{Consumer: "loyalty", Before: time.Now()}, operator.Action{})
 				e.check(err)
 			} else {
-				e.check(op.DecideMany(ctx, how, []outbox.Target{{ID: id, Generation: outbox.AnyGeneration}}, outbox.Action{})[0].Err)
+				e.check(op.DecideMany(ctx, how, []operator.Target{{ID: id, Generation: operator.AnyGeneration}}, operator.Action{})[0].Err)
 			}
 			e.expectUnsafe("has skipped")
 		})

@@ -109,5 +109,5 @@ func (o Operator) SetRetention(ctx context.Context, eventType string, r Retentio
 }
 
 func errUnmigrated(schema outbox.Schema) error {
-	return &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", schema)}
+	return &store.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", schema)}
 }

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/upkeep"
@@ -193,7 +194,7 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 }
 
 func (o Operator) refuseReplaced(ctx context.Context) error {
-	return outbox.Operator{DB: o.DB, Mesh: o.Mesh, Schema: o.Schema}.RefuseReplaced(ctx)
+	return operator.Operator{DB: o.DB, Mesh: o.Mesh, Schema: operator.Schema(o.Schema)}.RefuseReplaced(ctx)
 }
 
 const selectAwaiting = `select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'dead') and progress::text ~ $2)`

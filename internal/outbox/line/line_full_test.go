@@ -16,6 +16,8 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -69,7 +71,7 @@ func TestThousandsOfHeldEventsFollowInOrder(t *testing.T) {
 func TestHeldEventsNameTheirHead(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(3)
-	page, err := outbox.DefaultSchema.Find(t.Context(), e.Pool, outbox.Query{Statuses: []string{outbox.StatusPending}}, 10, "")
+	page, err := operator.DefaultSchema.Find(t.Context(), e.Pool, operator.Query{Statuses: []string{outbox.StatusPending}}, 10, "")
 	e.must(err)
 	row, _ := e.Row(ids[2])
 	if len(page.Items) != 2 {
@@ -80,7 +82,7 @@ func TestHeldEventsNameTheirHead(t *testing.T) {
 			t.Errorf("event %d: held %t by %q with error %q, want held by %s", r.Seq, r.Held, r.HeldBy, r.ErrorCode, ids[0])
 		}
 	}
-	list, err := outbox.DefaultSchema.HeldAggregates(t.Context(), e.Pool, 10)
+	list, err := operator.DefaultSchema.HeldAggregates(t.Context(), e.Pool, 10)
 	if err != nil || len(list) != 1 || list[0].AggregateID != "a" || list[0].Head != ids[0] || list[0].Events != 2 {
 		t.Errorf("held aggregates: %+v, %v; want 2 events of a behind %s", list, err, ids[0])
 	}
@@ -105,18 +107,18 @@ func TestReplayThatFailsAgainKeepsTheHold(t *testing.T) {
 func TestOnlySettlingTheHeadReleasesItsFollowers(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(6)
-	if _, err := e.op.Replay(t.Context(), ids[1], outbox.Action{}); !errors.As(err, new(*outbox.StateError)) {
+	if _, err := e.op.Replay(t.Context(), ids[1], operator.Action{}); !errors.As(err, new(*operator.StateError)) {
 		t.Errorf("replay of a held event: %v, want a StateError", err)
 	}
-	for i, decide := range []func(context.Context, string, outbox.Action) (outbox.Row, error){e.op.Skip, e.op.Dispatch, e.op.Skip} {
-		_, err := decide(t.Context(), ids[i+1], outbox.Action{})
+	for i, decide := range []func(context.Context, string, operator.Action) (store.Row, error){e.op.Skip, e.op.Dispatch, e.op.Skip} {
+		_, err := decide(t.Context(), ids[i+1], operator.Action{})
 		e.must(err)
 	}
 	e.replay(ids[3]) // a skipped event returns to its place
 	e.write("a", 1)
 	e.awaitRows(held, 4)
 	e.expectBooked("a")
-	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	_, err := e.op.Skip(t.Context(), ids[0], operator.Action{})
 	e.must(err)
 	e.awaitRows(unsettled, 0)
 	e.expectBooked("a", 4, 5, 6, 7)
@@ -125,7 +127,7 @@ func TestOnlySettlingTheHeadReleasesItsFollowers(t *testing.T) {
 func TestSkippedEventThatIsReplayedAndExhaustedHoldsLaterOnes(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(2)
-	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	_, err := e.op.Skip(t.Context(), ids[0], operator.Action{})
 	e.must(err)
 	e.awaitRows(unsettled, 0)
 	e.replay(ids[0])
@@ -144,10 +146,10 @@ func TestGiveUpSkipsTheHeadLast(t *testing.T) {
 	_, err = lock.Exec(t.Context(), `select from mesh.outbox where id = $1 for update`, ids[3])
 	e.must(err)
 	result := make(chan error, 1)
-	var done outbox.GivenUp
+	var done operator.GivenUp
 	go func() {
 		var err error
-		done, err = e.op.GiveUp(t.Context(), outbox.Unwanted{Consumer: "ledger"}, outbox.Action{})
+		done, err = e.op.GiveUp(t.Context(), operator.Unwanted{Consumer: "ledger"}, operator.Action{})
 		result <- err
 	}()
 	e.awaitRows(`status = 'skipped' and seq > (select min(seq) from mesh.outbox)`, 2)
@@ -198,7 +200,7 @@ func TestParkedEventHoldsItsAggregate(t *testing.T) {
 	e.relay()
 	e.awaitRows(held, 2)
 	e.expectBooked("a")
-	_, err = e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	_, err = e.op.Skip(t.Context(), ids[0], operator.Action{})
 	e.must(err)
 	e.awaitRows(unsettled, 0)
 	e.expectBooked("a", 2, 3)
@@ -241,7 +243,7 @@ func TestMessageWithoutTheRelaysMarkIsReturned(t *testing.T) {
 	ids, stop := e.start(1)
 	stop()
 	row, _ := e.Row(e.write("a", 1)[0])
-	state, err := outbox.DefaultSchema.State(t.Context(), e.Pool)
+	state, err := operator.DefaultSchema.State(t.Context(), e.Pool)
 	e.must(err)
 	row.Source = state.Source
 	_, err = e.mesh.JetStream().PublishMsg(t.Context(), row.Message(e.mesh.Names.EventSubject(row.Consumer, row.Type), row.MsgID()))
@@ -291,7 +293,7 @@ func TestDeadLetterWithoutARowIsReplayed(t *testing.T) {
 	ids, _ := e.start(1)
 	letter := e.loseRow(ids[0])
 	e.setFails(nil)
-	_, err := e.op.ReplayDead(t.Context(), letter, outbox.Action{})
+	_, err := e.op.ReplayDead(t.Context(), letter, operator.Action{})
 	e.must(err)
 	e.awaitAcks()
 	e.expectBooked("a", 1)
@@ -301,19 +303,19 @@ func TestDeadLetterWithoutARowOvertakesNoEvent(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(2)
 	e.setFails(func(string, int) error { return errDown })
-	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	_, err := e.op.Skip(t.Context(), ids[0], operator.Action{})
 	e.must(err)
 	e.awaitRows(exhausted, 1)
 	letter := e.loseRow(ids[1])
 	e.replay(ids[0])
 	e.awaitRows(exhausted, 1)
 	e.setFails(nil)
-	if _, err := e.op.ReplayDead(t.Context(), letter, outbox.Action{}); !errors.As(err, new(*outbox.StateError)) {
+	if _, err := e.op.ReplayDead(t.Context(), letter, operator.Action{}); !errors.As(err, new(*operator.StateError)) {
 		t.Fatalf("replay behind an exhausted event: %v, want a StateError", err)
 	}
 	e.replay(ids[0])
 	e.awaitRows(unsettled, 0)
-	_, err = e.op.ReplayDead(t.Context(), letter, outbox.Action{})
+	_, err = e.op.ReplayDead(t.Context(), letter, operator.Action{})
 	e.must(err)
 	e.awaitAcks()
 	e.expectBooked("a", 1, 2)
@@ -325,7 +327,7 @@ func TestReplayAtAnotherOutboxKeepsTheDeadLetter(t *testing.T) {
 	letter := e.loseRow(ids[0])
 	e.setFails(nil)
 	other := envOf(t, meshtest.On(t, meshtest.New(t).Pool, e.NC))
-	job := outbox.Action{ID: "job"} // repeats its replay without waiting a minute
+	job := operator.Action{ID: "job"} // repeats its replay without waiting a minute
 	_, err := other.op.ReplayDead(t.Context(), letter, job)
 	e.must(err)
 	e.awaitAcks()

@@ -7,14 +7,14 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 func TestEditTakesThePlaceOfItsOriginal(t *testing.T) {
 	e := newEnv(t)
 	ids, _ := e.start(3)
-	_, err := e.op.Replace(t.Context(), ids[0], outbox.Edit{Payload: []byte("10")}, outbox.Action{})
+	_, err := meshtest.Replace(t.Context(), e.op, ids[0], operator.Edit{Payload: []byte("10")}, operator.Action{})
 	e.must(err)
 	e.write("a", 1)
 	e.awaitRows(unsettled, 0)
@@ -41,7 +41,7 @@ func TestHoldSurvivesAPauseAndAMove(t *testing.T) {
 	e := newEnv(t)
 	ids, stop := e.start(3)
 	stop()
-	_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, outbox.MoveOptions{NoInbox: true})
+	_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, operator.MoveOptions{NoInbox: true})
 	e.must(err)
 	moved := e.subscription()
 	moved.Name = "books"

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/lab/testkit/tier"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,7 +33,7 @@ type env struct {
 	*meshtest.Env
 	t    *testing.T
 	mesh *mesh.Mesh
-	op   outbox.Operator
+	op   operator.Operator
 
 	mu      sync.Mutex
 	fails   func(aggregate string, n int) error
@@ -56,7 +57,7 @@ func envOf(t *testing.T, base *meshtest.Env) *env {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &env{Env: base, t: t, mesh: m, op: outbox.Operator{DB: base.Pool, Mesh: m}, booked: map[string][]int{}, written: map[string]int{}}
+	return &env{Env: base, t: t, mesh: m, op: operator.Operator{DB: base.Pool, Mesh: m}, booked: map[string][]int{}, written: map[string]int{}}
 }
 
 func (e *env) must(err error) {
@@ -181,11 +182,11 @@ func (e *env) awaitRows(condition string, want int) {
 
 func (e *env) replay(ids ...string) {
 	e.t.Helper()
-	var targets []outbox.Target
+	var targets []operator.Target
 	for _, id := range ids {
-		targets = append(targets, outbox.Target{ID: id, Generation: outbox.AnyGeneration})
+		targets = append(targets, operator.Target{ID: id, Generation: operator.AnyGeneration})
 	}
-	for _, r := range e.op.ReplayMany(e.t.Context(), targets, outbox.Action{}) {
+	for _, r := range e.op.ReplayMany(e.t.Context(), targets, operator.Action{}) {
 		e.must(r.Err)
 	}
 }

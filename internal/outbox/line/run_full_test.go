@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -126,7 +127,7 @@ func TestFollowersOfAnEventThatIsSkippedWhileItRunsWaitForItsEnd(t *testing.T) {
 		head := e.write("a", 1)[0]
 		meshtest.Await(t, "the head", started.Load)
 		e.write("a", 2)
-		_, err := e.op.Skip(t.Context(), head, outbox.Action{})
+		_, err := e.op.Skip(t.Context(), head, operator.Action{})
 		e.must(err)
 		time.Sleep(10 * time.Second)
 		e.expectBooked("a")
@@ -275,7 +276,7 @@ func TestReplayThatAMoveCopiesGoesOn(t *testing.T) {
 		e.setFails(nil)
 		e.replay(head)
 		e.AwaitStatus(head, outbox.StatusDispatching)
-		_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, outbox.MoveOptions{NoInbox: true})
+		_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, operator.MoveOptions{NoInbox: true})
 		e.must(err)
 		moved := e.subscription()
 		moved.Name = "books"

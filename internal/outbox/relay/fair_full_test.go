@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -265,7 +266,7 @@ func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 		if got := s.warnings(); len(got) > 0 {
 			s.t.Errorf("doctor says %q", got)
 		}
-		backlog, err := outbox.DefaultSchema.Backlog(s.Context(), s.Pool)
+		backlog, err := operator.DefaultSchema.Backlog(s.Context(), s.Pool)
 		if err != nil || backlog.OldestUnpublished() > 0 {
 			s.t.Errorf("events have waited for the relay for %s (%v)", backlog.OldestUnpublished(), err)
 		}

@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -315,7 +316,7 @@ func TestTenantGoesOnAfterItsUnackedEventsWereSkipped(t *testing.T) {
 		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		s.must(err)
 		for _, id := range ids {
-			_, err := outbox.Operator{DB: s.Pool, Mesh: m}.Skip(s.Context(), id, outbox.Action{Reason: "a bad import"})
+			_, err := operator.Operator{DB: s.Pool, Mesh: m}.Skip(s.Context(), id, operator.Action{Reason: "a bad import"})
 			s.must(err)
 		}
 		g.mended.Store(true)

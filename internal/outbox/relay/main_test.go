@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/lab/testkit/leaktest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/outbox/relay"
@@ -16,6 +17,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	natsd.MaybeChildMain()
 	relay.MigratedTemplate = migrated
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

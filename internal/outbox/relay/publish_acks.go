@@ -11,8 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/outbox/failover"
 )
 
 // ackTracker publishes messages and receives their acks. It replaces the client's PublishAsync, which makes a timer, a
@@ -191,7 +189,7 @@ func (a *ackTracker) longestWait() time.Duration {
 }
 
 // abandonAll fails the unanswered publishes, because the stream's leader has changed.
-func (a *ackTracker) abandonAll() { a.fail(time.Time{}, failover.ErrNewLeader) }
+func (a *ackTracker) abandonAll() { a.fail(time.Time{}, ErrNewLeader) }
 
 // close stops receiving acks: outstanding publishes get none.
 func (a *ackTracker) close() error {

@@ -18,7 +18,6 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/advice"
-	"jetmesh/internal/outbox/failover"
 	"jetmesh/internal/outbox/recurrer"
 	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/outbox/topiclog"
@@ -180,7 +179,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
 		} else if errors.Is(err, lasterror.ErrAwaitsAdoption) {
 			r.beginAwaitingAdoption()
-		} else if errors.Is(err, failover.ErrReconnected) {
+		} else if errors.Is(err, ErrReconnected) {
 			r.log.Info().Err(err).Msg("relay restarting")
 		} else {
 			pgoutage.Retry(r.log, r.appPool, err).Dur("pause", b.Pause).Msg("relay restarting")

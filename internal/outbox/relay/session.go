@@ -15,7 +15,6 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/traffic"
-	"jetmesh/internal/outbox/failover"
 	"jetmesh/internal/outbox/tapcopy"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -33,8 +32,8 @@ type session struct {
 	wakeSchedule  retry.Signal
 	readConn      *pgx.Conn // dedicated connection for reading new rows; nil behind a proxy
 	sourceID      string
-	formerSources []string        // source ids that the outbox had before
-	failover      *failover.Watch // decides whether the session outlives a reconnect to NATS
+	formerSources []string       // source ids that the outbox had before
+	failover      *FailoverWatch // decides whether the session outlives a reconnect to NATS
 	applied       *appliedOutcomes
 	copier        *tapcopy.Copier
 	scheduleHold  scheduleHold
@@ -195,7 +194,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.failover = failover.New(ctx, s.m.JetStream(), reconnects, info)
+	s.failover = NewFailoverWatch(ctx, s.m.JetStream(), reconnects, info)
 	if err := s.loadUnowned(ctx, routes); err != nil {
 		return nil, err
 	}

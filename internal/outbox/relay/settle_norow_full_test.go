@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -63,13 +64,13 @@ func TestFailingEventWithoutARowIsRetried(t *testing.T) {
 			t.Errorf("%s has made the attempts %v, want %v", name, got, want)
 		}
 	}
-	operator := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
+	op := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}
 	var letters []meshtype.DeadLetter
 	meshtest.Await(t, "a dead letter", func() bool {
-		letters, _, _ = engine.Of(operator.Mesh).DeadLetters.DeadLetters(env.Context(), meshtype.DeadFilter{}, 10, "")
+		letters, _, _ = engine.Of(op.Mesh).DeadLetters.DeadLetters(env.Context(), meshtype.DeadFilter{}, 10, "")
 		return len(letters) > 0
 	})
-	if _, err := operator.ReplayDead(env.Context(), letters[0].Seq, outbox.Action{By: "test"}); err != nil {
+	if _, err := op.ReplayDead(env.Context(), letters[0].Seq, operator.Action{By: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the replay", func() bool { return len(ran("exhausted")) >= 4 })

@@ -11,7 +11,6 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/outbox/failover"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -78,7 +77,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	r.consumers = append(r.consumers, consumer)
 	recalling, stopRecalling := context.WithCancel(ctx)
 	r.watching.Go(func() {
-		failover.RecallOutcomes(recalling, engine.Of(s.m).Bus, durable.CachedInfo(), pullFailed)
+		RecallOutcomes(recalling, engine.Of(s.m).Bus, durable.CachedInfo(), pullFailed)
 	})
 	r.watching.Go(func() {
 		defer stopRecalling()

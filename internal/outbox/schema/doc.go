@@ -1,4 +1,4 @@
-// Package schema shows today's schema of an outbox, as all migrations together leave it.
+// Package schema has the migrations of an outbox, and shows today's schema, as all of them together leave it.
 //
 // tables.sql has the tables and indexes. Each other file has the functions and triggers of one subject. Owners and
 // grants are left out, because they differ between installations.

@@ -185,7 +185,7 @@ func TestNewMigrationsCarryWholeBodies(t *testing.T) {
 // A program refuses a schema whose migrations have other checksums than its own.
 func TestReleasedMigrationsAreUnchanged(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../../../outbox/migrations/*.sql")
+	files, err := filepath.Glob("migrations/*.sql")
 	must(t, err)
 	released := read(t, "testdata/released.sum")
 	newest := slices.Max(slices.Collect(maps.Values(releases)))

@@ -1,5 +1,5 @@
-// Package store holds the definitions that package outbox and its relay share: schema names, column encodings, the
-// values of tracked_status, common limits, and small query helpers.
+// Package store holds the definitions that writers, operators and the relay share: schema names, a [Row] and its columns,
+// the values of tracked_status, changes of scheduled events, and small query helpers.
 //
-// A statement that only one of the two packages runs stays in that package, above its use.
+// A statement that only one package runs stays in that package, above its use.
 package store

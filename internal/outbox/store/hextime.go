@@ -23,3 +23,15 @@ func ParseHexTime(text string) (time.Time, error) {
 	micros := int64(bits)
 	return time.Unix(year2000+micros/1e6, micros%1e6*1e3), nil
 }
+
+// TimeText formats a time for Postgres, or returns nil for the zero time. Postgres has no year 0, so that becomes 1 BC.
+func TimeText(t time.Time) *string {
+	if t.IsZero() {
+		return nil
+	}
+	text := t.UTC().Format("2006-01-02T15:04:05.000000Z")
+	if year, rest, _ := strings.Cut(text, "-"); year == "0000" {
+		text = "0001-" + rest + " BC"
+	}
+	return &text
+}

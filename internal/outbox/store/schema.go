@@ -33,3 +33,6 @@ const (
 	PublishedNotice = "published"
 	WrittenNotice   = "written"
 )
+
+// DefaultSchema is outbox.DefaultSchema.
+const DefaultSchema Schema = "mesh"

@@ -3,6 +3,7 @@ package store
 import (
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/sharedpayload"
 )
 
 // CommandsConsumer is the consumer of compensation commands that were written in a transaction. Its handler, the
@@ -45,3 +46,5 @@ with gone as (
 	returning 1
 )
 select count(*) from gone`
+
+const SelectSharedPayload = `select encode(` + sharedpayload.OfRow + `, 'hex') from {{schema}}.outbox o where o.id = $1::uuid`

@@ -5,13 +5,6 @@ import (
 	"jetmesh/mesh"
 )
 
-// The values of column status that the relay's Go code needs. Package outbox documents all of them.
-const (
-	StatusPending = "pending"
-	StatusFailed  = "failed"
-	StatusSkipped = "skipped"
-)
-
 // Values of tracked_status for rows that an operator has changed. tracked_status can also equal the row's status.
 const (
 	TrackReplay = "replay" // the row is pending, and is published on its owner's replay subject

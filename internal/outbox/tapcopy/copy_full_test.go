@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -144,7 +145,7 @@ func TestExhaustedCopyHoldsItsAggregateUntilItsReplay(t *testing.T) {
 	var id string
 	e.must(e.Pool.QueryRow(t.Context(), `select id::text from mesh.outbox where status = 'failed'`).Scan(&id))
 	mended.Store(true)
-	_, err := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}.Replay(t.Context(), id, outbox.Action{})
+	_, err := operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}.Replay(t.Context(), id, operator.Action{})
 	e.must(err)
 	stats.expect(t, 1, 2, 3)
 }
@@ -224,7 +225,7 @@ func TestMovedTapKeepsItsCopies(t *testing.T) {
 	e.write(1, 2)
 	e.awaitRows(ofStats, 2)
 	e.awaitRows(ofStats+` and published_at is not null`, 1)
-	_, err := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}.Move(t.Context(), mesh.Move{From: "stats", To: "figures"}, outbox.MoveOptions{NoInbox: true})
+	_, err := operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}.Move(t.Context(), mesh.Move{From: "stats", To: "figures"}, operator.MoveOptions{NoInbox: true})
 	e.must(err)
 	moved := stats.tap("stats")
 	moved.Name = "figures"
@@ -272,9 +273,9 @@ func TestEventThatWasSkippedBeforeItWasSentReachesATapOnlyByItsReplay(t *testing
 	e.start(owner(), stats.tap("stats"))
 	ids := e.write(1, 2)
 	ids = append(ids, e.Write(meshtest.Event("orders"))[0].Row.ID) // the tap lacks this type
-	o := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}
+	o := operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}
 	for _, id := range []string{ids[0], ids[2]} {
-		_, err := o.Skip(t.Context(), id, outbox.Action{Reason: "a mistake"})
+		_, err := o.Skip(t.Context(), id, operator.Action{Reason: "a mistake"})
 		e.must(err)
 	}
 	e.relay()
@@ -282,7 +283,7 @@ func TestEventThatWasSkippedBeforeItWasSentReachesATapOnlyByItsReplay(t *testing
 	e.awaitRows(`consumer = 'orders' and seq <= (select place from mesh.tap)`, 3)
 
 	for _, id := range []string{ids[2], ids[0]} {
-		_, err := o.Replay(t.Context(), id, outbox.Action{})
+		_, err := o.Replay(t.Context(), id, operator.Action{})
 		e.must(err)
 	}
 	stats.expect(t, 2, 1)
@@ -298,8 +299,8 @@ func TestReplayThatItsLineSendsReachesATap(t *testing.T) {
 	e, stats := newEnv(t), new(log)
 	e.start(owner(), stats.tap("stats"))
 	skipped := e.write(1, 1)[0]
-	o := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}
-	_, err := o.Skip(t.Context(), skipped, outbox.Action{Reason: "a mistake"})
+	o := operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}
+	_, err := o.Skip(t.Context(), skipped, operator.Action{Reason: "a mistake"})
 	e.must(err)
 	exhausted := e.Write(meshtest.Event("orders"))[0].Row.ID // so that each line asks the table
 	_, err = e.Pool.Exec(t.Context(), `update mesh.outbox set status = 'failed', tracked_status = 'failed' where id = $1`, exhausted)
@@ -327,10 +328,10 @@ func TestReplayedEventKeepsItsPlaceAtATapThatIsBehind(t *testing.T) {
 	})
 	stop()
 	second := e.write(1, 2)[1]
-	o := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}
-	_, err = o.Skip(t.Context(), second, outbox.Action{Reason: "a mistake"})
+	o := operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}
+	_, err = o.Skip(t.Context(), second, operator.Action{Reason: "a mistake"})
 	e.must(err)
-	_, err = o.Replay(t.Context(), second, outbox.Action{})
+	_, err = o.Replay(t.Context(), second, operator.Action{})
 	e.must(err)
 	e.relay()
 	e.awaitRows(`consumer = 'orders' and status = 'dispatched'`, 2)
@@ -344,8 +345,8 @@ func TestReplayWhoseCopyFailsReachesTheTapAfterARestart(t *testing.T) {
 	e, stats := newEnv(t), new(log)
 	e.start(owner(), stats.tap("stats"))
 	first := e.write(1, 2)[0]
-	o := outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}
-	_, err := o.Skip(t.Context(), first, outbox.Action{Reason: "a mistake"})
+	o := operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}
+	_, err := o.Skip(t.Context(), first, operator.Action{Reason: "a mistake"})
 	e.must(err)
 	stop := e.relay()
 	e.awaitRows(`consumer = 'orders' and seq <= (select place from mesh.tap)`, 2)
@@ -354,7 +355,7 @@ func TestReplayWhoseCopyFailsReachesTheTapAfterARestart(t *testing.T) {
 		create function refuse() returns trigger language plpgsql as $$ begin perform nextval('refusals'); raise 'not now'; end $$;
 		create trigger refuse before insert on mesh.outbox for each row when (new.`+ofStats+` and new.payload = '1') execute function refuse()`)
 	e.must(err)
-	_, err = o.Replay(t.Context(), first, outbox.Action{})
+	_, err = o.Replay(t.Context(), first, operator.Action{})
 	e.must(err)
 	e.awaitRows(`seq = 1 and (select last_value > 1 from refusals)`, 1)
 	e.AwaitStatus(e.write(3, 3)[0], outbox.StatusDispatched) // other events go on
@@ -383,7 +384,7 @@ func TestReplaysBringATapNoEventFromBeforeItsStart(t *testing.T) {
 	for range 2 {
 		_, err = e.Pool.Exec(t.Context(), `update mesh.outbox set published_at = now()`) // as each sending may
 		e.must(err)
-		_, err = outbox.Operator{DB: e.Pool, Mesh: e.NewMesh()}.Replay(t.Context(), old, outbox.Action{})
+		_, err = operator.Operator{DB: e.Pool, Mesh: e.NewMesh()}.Replay(t.Context(), old, operator.Action{})
 		e.must(err)
 		e.AwaitStatus(old, outbox.StatusFailed)
 	}

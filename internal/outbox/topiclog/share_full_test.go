@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/mesh"
@@ -57,7 +58,7 @@ func (e *env) copyID(n int) string {
 	return scan[string](e, `select id::text from mesh.outbox where idempotency_key = $1`, fmt.Sprint("mail:placed-", n))
 }
 
-func (e *env) operator() outbox.Operator { return outbox.Operator{DB: e.Pool, Mesh: e.mesh} }
+func (e *env) operator() operator.Operator { return operator.Operator{DB: e.Pool, Mesh: e.mesh} }
 
 func TestOnlyAHandledCopyGivesUpItsPayload(t *testing.T) {
 	meshtest.Jobs(t)
@@ -75,9 +76,9 @@ func TestOnlyAHandledCopyGivesUpItsPayload(t *testing.T) {
 	e.publish("placed", 1, 5)
 	e.AwaitCount(outbox.StatusDispatched, 2)
 	e.AwaitCount(outbox.StatusFailed, 3)
-	_, err := e.operator().Skip(ctx, e.copyID(4), outbox.Action{})
+	_, err := e.operator().Skip(ctx, e.copyID(4), operator.Action{})
 	e.check(err)
-	_, err = e.operator().Replace(ctx, e.copyID(5), outbox.Edit{Payload: []byte("6")}, outbox.Action{})
+	_, err = meshtest.Replace(ctx, e.operator(), e.copyID(5), operator.Edit{Payload: []byte("6")}, operator.Action{})
 	e.check(err)
 	e.exec(e.Pool, `select mesh.write('mail', 'placed', 'order', 'O-1', '7')`)
 	e.AwaitCount(outbox.StatusDispatched, 4)
@@ -132,7 +133,7 @@ func TestReadersGetASharedPayload(t *testing.T) {
 		t.Errorf("Get has the payload %q", row.Payload)
 	}
 	isOdd := func(e *mesh.Event) bool { return bytes.ContainsAny(e.Payload, "13") }
-	if page, err := outbox.DefaultSchema.FindByPayload(ctx, e.Pool, outbox.Query{}, isOdd, 10, ""); err != nil || len(page.Items) != 2 {
+	if page, err := operator.DefaultSchema.FindByPayload(ctx, e.Pool, operator.Query{}, isOdd, 10, ""); err != nil || len(page.Items) != 2 {
 		t.Errorf("the search found %d events, %v; want 2", len(page.Items), err)
 	}
 	for payload, differs := range map[string]bool{"2": false, "9": true} {
@@ -146,7 +147,7 @@ func TestReadersGetASharedPayload(t *testing.T) {
 		}
 	}
 
-	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
+	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{})
 	if err != nil || done.Published != 3 || done.Missing != 0 {
 		t.Fatalf("the refill: got %+v, %v", done, err)
 	}
@@ -171,12 +172,12 @@ func TestLargeSharedPayloadsAreSentAgainWhole(t *testing.T) {
 	e.exec(e.Pool, `select mesh.publish('placed', 'order', n::text, repeat('x', $2)::bytea, content_type => 'text/plain') from generate_series(1, $1::int) n`, events, size)
 	await(e, events, emptied)
 	failing.Store(1)
-	_, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
+	_, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{})
 	e.check(err)
 	meshtest.Await(t, "each payload a second time", func() bool { return whole.Load() == 2*events })
 
 	await(e, size, `select coalesce(max(octet_length(payload)), 0) from mesh.outbox where status = 'failed'`)
-	_, err = e.operator().Replay(ctx, scan[string](e, `select id::text from mesh.outbox where status = 'failed'`), outbox.Action{})
+	_, err = e.operator().Replay(ctx, scan[string](e, `select id::text from mesh.outbox where status = 'failed'`), operator.Action{})
 	e.check(err)
 	meshtest.Await(t, "the replay of the failed copy", func() bool { return whole.Load() == 2*events+1 })
 }
@@ -231,7 +232,7 @@ func TestHalfErasedEventIsNeitherSentEmptyNorRevived(t *testing.T) {
 		update mesh.outbox set `+erased+` where log_position = 2;
 		alter table mesh.topic_event enable trigger user;
 		delete from mesh.topic_event`)
-	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
+	done, err := e.operator().Refill(ctx, "mail", "mail", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{})
 	if err != nil || done.Published != 1 || done.Missing != 2 {
 		t.Errorf("the refill: got %+v, %v; want only the third event", done, err)
 	}

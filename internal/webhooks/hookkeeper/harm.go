@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
-	"jetmesh/outbox"
 	"jetmesh/webhook"
 )
 
@@ -115,7 +115,7 @@ func (k *Keeper) mayBePurged(ctx context.Context, gap, wide hookqueue.Gap) (bool
 		return false, nil
 	}
 	latestStart := gap.Since.Add(wide.Until.Sub(gap.Until))
-	query := cmp.Or(o.Schema, outbox.DefaultSchema).SQL(selectReachesBack)
+	query := cmp.Or(o.Schema, operator.DefaultSchema).SQL(selectReachesBack)
 	var kept bool
 	if err := (readcommitted.DB{Pool: o.DB}).QueryRow(ctx, query, taps.RouterConsumer(gap.Consumer), wide.Since, latestStart).Scan(&kept); err != nil {
 		return false, fmt.Errorf("admin: look for the oldest events of %s: %w", gap.Consumer, err)

@@ -12,11 +12,11 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // An eventSelection filters a consumer's events by headers, type and tenant.
@@ -89,8 +89,8 @@ const plannerSettings = `select set_config('enable_seqscan', 'off', true), set_c
 	set_config('jit', 'off', true), set_config('plan_cache_mode', 'force_custom_plan', true)`
 
 // queryRows runs a query whose first four arguments come from a period.
-func queryRows[T any](ctx context.Context, o outbox.Operator, query string, p hookqueue.Gap, args ...any) (list []T, err error) {
-	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
+func queryRows[T any](ctx context.Context, o operator.Operator, query string, p hookqueue.Gap, args ...any) (list []T, err error) {
+	o.Schema = cmp.Or(o.Schema, operator.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {
 		return nil, err
 	}
@@ -109,12 +109,12 @@ func queryRows[T any](ctx context.Context, o outbox.Operator, query string, p ho
 
 // EachWritten calls fn, oldest first, with the id of each selected event of a consumer that was written in [from, to).
 // It leaves out events that an operator erased, or kept from being published.
-func EachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
+func EachWritten(ctx context.Context, o operator.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
 	return eachRowInPeriod(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, rowsWrittenInPeriod, s, func(r periodRow) error { return fn(r.ID) })
 }
 
 // eachRowInPeriod calls fn for each selected row of rowsSentInPeriod or rowsWrittenInPeriod.
-func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, query string, s eventSelection, fn func(periodRow) error) error {
+func eachRowInPeriod(ctx context.Context, o operator.Operator, p hookqueue.Gap, query string, s eventSelection, fn func(periodRow) error) error {
 	names, values := columnsOf(s.Headers)
 	for {
 		page, err := queryRows[periodRow](ctx, o, query, p, names, values, periodPageSize)
@@ -145,7 +145,7 @@ select ` + rowColumns + ` from unnest($5::uuid[]) u (id),
 where ` + isRouted + ` order by seq`
 
 // rowsOf returns the rows of a period's consumer that have the given ids, also those outside the period.
-func rowsOf(ctx context.Context, o outbox.Operator, p hookqueue.Gap, ids []string) ([]periodRow, error) {
+func rowsOf(ctx context.Context, o operator.Operator, p hookqueue.Gap, ids []string) ([]periodRow, error) {
 	p.After, p.Start = 0, 0
 	return queryRows[periodRow](ctx, o, rowsByID, p, slices.DeleteFunc(ids, func(id string) bool { return uuid.Validate(id) != nil }))
 }
@@ -161,7 +161,7 @@ order by n.seq desc`
 
 // newestRows returns the newest selected row of each aggregate that has one after the given seq, the oldest first. Rows that
 // await the router come with it, because it must not overtake them.
-func newestRows(ctx context.Context, o outbox.Operator, p hookqueue.Gap, s eventSelection, after map[aggregate]int64) ([]periodRow, error) {
+func newestRows(ctx context.Context, o operator.Operator, p hookqueue.Gap, s eventSelection, after map[aggregate]int64) ([]periodRow, error) {
 	var kinds, ids []string
 	var seqs []int64
 	for a, seq := range after {
@@ -200,7 +200,7 @@ type summary struct {
 }
 
 // summarize reads the rows that were sent between each endpoint's time and until.
-func summarize(ctx context.Context, o outbox.Operator, since map[*endpoints.Endpoint]time.Time, until time.Time) (summary, error) {
+func summarize(ctx context.Context, o operator.Operator, since map[*endpoints.Endpoint]time.Time, until time.Time) (summary, error) {
 	wide, err := widen(ctx, o, hookqueue.Gap{Since: until, Until: until})
 	s, earliest := summary{map[[2]string][]rowGroup{}, wide.Since.Sub(until)}, map[string]time.Time{}
 	if err != nil {
@@ -254,11 +254,11 @@ where e.event_type = any($2) and e.position is not null and e.created_at >= $3 a
 
 // CountWithoutCopy counts the events that were published in [from, to) and pass an endpoint's filters, but have no copy
 // for endpoints: no endpoint took their type then, or the copy was purged.
-func CountWithoutCopy(ctx context.Context, o outbox.Operator, e *endpoints.Endpoint, from, to time.Time) (n int, err error) {
+func CountWithoutCopy(ctx context.Context, o operator.Operator, e *endpoints.Endpoint, from, to time.Time) (n int, err error) {
 	if !e.TakesTopics() {
 		return 0, nil
 	}
-	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
+	o.Schema = cmp.Or(o.Schema, operator.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {
 		return 0, err
 	}
@@ -271,7 +271,7 @@ func CountWithoutCopy(ctx context.Context, o outbox.Operator, e *endpoints.Endpo
 }
 
 // widen makes a missed period, which has the times of NATS, cover its rows, which may have those of Postgres.
-func widen(ctx context.Context, o outbox.Operator, gap hookqueue.Gap) (hookqueue.Gap, error) {
+func widen(ctx context.Context, o operator.Operator, gap hookqueue.Gap) (hookqueue.Gap, error) {
 	var now time.Time
 	if err := (readcommitted.DB{Pool: o.DB}).QueryRow(ctx, `select clock_timestamp()`).Scan(&now); err != nil {
 		return gap, fmt.Errorf("admin: read the database's clock: %w", err)

@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/hookqueue"
-	"jetmesh/outbox"
 )
 
 // insertRows writes one event a second. Those after the 10,000th have a copy for the router.
@@ -54,7 +54,7 @@ func TestRefillsReadOnlyTheirRows(t *testing.T) {
 	}
 	must(pool.Exec(ctx, insertRows, start))
 	must(pool.Exec(ctx, `insert into mesh.tap (consumer, event_type, source, start_at) values ('webhook-router-on-orders', '*', 'orders', $1)`, at(10003)))
-	o, all := outbox.Operator{DB: pool}, eventSelection{Takes: func(string, string) bool { return true }}
+	o, all := operator.Operator{DB: pool}, eventSelection{Takes: func(string, string) bool { return true }}
 	period := func(from, to int, after int64) hookqueue.Gap {
 		return hookqueue.Gap{Consumer: "orders", Since: at(from), Until: at(to), After: after}
 	}

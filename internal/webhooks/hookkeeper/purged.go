@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 const writtenPurgedUntil = `select max((purged_written ->> c)::timestamptz) from {{schema}}.meta, unnest($1::text[]) c`
@@ -33,8 +33,8 @@ from {{schema}}.topic_subscriber s where s.consumer = $1 and s.event_type = any(
 
 // PurgedUntil returns a time from which none of an endpoint's events in [from, to) is purged, or zero. It is an upper
 // bound: of written events, the outbox notes only the consumer and the hour in which they were settled.
-func PurgedUntil(ctx context.Context, o outbox.Operator, e *endpoints.Endpoint, from, to time.Time) (time.Time, error) {
-	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
+func PurgedUntil(ctx context.Context, o operator.Operator, e *endpoints.Endpoint, from, to time.Time) (time.Time, error) {
+	o.Schema = cmp.Or(o.Schema, operator.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {
 		return time.Time{}, err
 	}

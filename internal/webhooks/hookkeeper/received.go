@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/tenant"
 	"jetmesh/internal/webhooks/endpoints"
-	"jetmesh/outbox"
 )
 
 // selectReceivedTypes stops at migration 50: an event that was written later may be internal, and still have a tenant.
@@ -33,7 +33,7 @@ func (k *Keeper) receivedTypes(ctx context.Context, list []*endpoints.Endpoint) 
 		return nil, fmt.Errorf("admin: encode webhook endpoints: %w", err)
 	}
 	o, types := k.deps.Operator, map[string][]string{}
-	rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, cmp.Or(o.Schema, outbox.DefaultSchema).SQL(selectReceivedTypes), string(data))
+	rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, cmp.Or(o.Schema, operator.DefaultSchema).SQL(selectReceivedTypes), string(data))
 	if err == nil {
 		var id, eventType string
 		_, err = pgx.ForEachRow(rows, []any{&id, &eventType}, func() error {

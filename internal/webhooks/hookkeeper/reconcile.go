@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	failureview "jetmesh/internal/engine/view"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/webhooks/endpoints"
@@ -40,7 +41,7 @@ type Deps struct {
 	DB             *pgxpool.Pool
 	Schema         outbox.Schema
 	Mesh           *mesh.Mesh
-	Operator       outbox.Operator
+	Operator       operator.Operator
 	Failures       *failureview.View
 	Backup         *backup.Backup // may be nil
 	Endpoints      endpoints.Registry

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/outbox"
@@ -98,7 +99,7 @@ func (w *watcher) refillGap(ctx context.Context, queue string, gap hookqueue.Gap
 // A refill enqueues the next events of one gap. It leaves out those that the queue holds, or that the delivery log shows
 // as delivered, unless an ordered endpoint needs them again behind an older event.
 type refill struct {
-	o        outbox.Operator
+	o        operator.Operator
 	queues   hookqueue.Store
 	endpoint *endpoints.Endpoint
 	queue    string
@@ -231,7 +232,7 @@ func (r *refill) send(ctx context.Context, row periodRow, needed bool) error {
 	} else if r.gap.Lost && r.gap.Refusals == 0 {
 		suffix = "" // the stream drops the router's copy, if that is still to come
 	}
-	stored, _, err := cmp.Or(r.o.Schema, outbox.DefaultSchema).Get(ctx, r.o.DB, row.RowID)
+	stored, _, err := operator.Schema(cmp.Or(r.o.Schema, operator.DefaultSchema)).Get(ctx, r.o.DB, row.RowID)
 	if errors.Is(err, outbox.ErrNotFound) || err == nil && stored.Purged() {
 		r.missing++
 		return nil

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -272,10 +273,10 @@ func (c *clusterChain) skip(t *testing.T, id string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	operator := outbox.Operator{DB: c.Pool, Mesh: m}
+	op := operator.Operator{DB: c.Pool, Mesh: m}
 	refused := 0
 	meshtest.Await(t, "the event to be skipped", func() bool {
-		if _, err = operator.Skip(t.Context(), id, outbox.Action{By: "ada"}); err != nil {
+		if _, err = op.Skip(t.Context(), id, operator.Action{By: "ada"}); err != nil {
 			refused++
 		}
 		return err == nil

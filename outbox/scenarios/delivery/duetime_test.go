@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -47,7 +48,7 @@ func TestTimeDefaultsToTheDueTime(t *testing.T) {
 		return errors.Join(err, writeErr, publishErr, box.Reschedule(ctx, tx, written[1].Row.ID, due))
 	}))
 
-	waiting, err := outbox.ListScheduled(ctx, env.Pool, outbox.ScheduledFilter{}, 0, "")
+	waiting, err := operator.DefaultSchema.ListScheduled(ctx, env.Pool, operator.ScheduledFilter{}, 0, "")
 	if err != nil || len(waiting.Items) != len(want) {
 		t.Fatalf("got %d scheduled events and error %v, want %d", len(waiting.Items), err, len(want))
 	}

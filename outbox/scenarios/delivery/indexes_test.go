@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -73,9 +74,9 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	}
 	env.AwaitStatus(late[0].Row.ID, outbox.StatusDispatched)
 	env.AwaitStatus(written[0].Row.ID, outbox.StatusFailed)
-	operator := outbox.Operator{DB: env.Pool, Mesh: m}
+	op := operator.Operator{DB: env.Pool, Mesh: m}
 	meshtest.Await(t, "the event to fail again after a replay", func() bool {
-		_, err := operator.Replay(t.Context(), written[0].Row.ID, outbox.Action{By: "test"})
+		_, err := op.Replay(t.Context(), written[0].Row.ID, operator.Action{By: "test"})
 		return err == nil
 	})
 	stopHandlers()

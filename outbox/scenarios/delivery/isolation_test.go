@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -46,11 +47,11 @@ func TestRelayAndOperatorTakePartInNoSerializableConflict(t *testing.T) {
 	}))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
-	if _, err := (outbox.Operator{DB: serializable, Mesh: m}).Replay(t.Context(), id, outbox.Action{By: "ann"}); err != nil {
+	if _, err := (operator.Operator{DB: serializable, Mesh: m}).Replay(t.Context(), id, operator.Action{By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)
-	if _, err := outbox.DefaultSchema.Backlog(t.Context(), serializable); err != nil {
+	if _, err := operator.DefaultSchema.Backlog(t.Context(), serializable); err != nil {
 		t.Fatal(err)
 	}
 

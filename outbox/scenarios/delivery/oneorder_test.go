@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -287,7 +288,7 @@ func TestWrittenEventIsHeldByTheFailedCopyThatHasTakenItsPlace(t *testing.T) {
 	l.AwaitCount(outbox.StatusFailed, 3)
 	head := fixture.Scan[string](t, l.Env, `select id::text from mesh.outbox where log_position is not null`)
 	meshtest.Await(t, "the oldest held aggregate of each subscriber", func() bool {
-		held, err := outbox.DefaultSchema.HeldAggregates(t.Context(), l.Pool, 2)
+		held, err := operator.DefaultSchema.HeldAggregates(t.Context(), l.Pool, 2)
 		fixture.RequireNoError(t, err)
 		return len(held) == 2 && held[0].Head == head && held[0].Blocked > 0 && held[1].Consumer == "other"
 	})

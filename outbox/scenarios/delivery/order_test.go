@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -294,7 +295,7 @@ func TestParkedAndDoubledRowsOfAnAggregate(t *testing.T) {
 	env.Relay(outbox.RelayConfig{MaxInFlight: 1})
 	env.AwaitCount(outbox.StatusDispatched, 3)
 	env.AwaitCount(outbox.StatusFailed, 1)
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Skip(t.Context(), written[3].Row.ID, outbox.Action{}); err != nil {
+	if _, err := (operator.Operator{DB: env.Pool, Mesh: m}).Skip(t.Context(), written[3].Row.ID, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 4)
@@ -337,8 +338,8 @@ func TestSkippedHeadLetsItsFollowersGoOn(t *testing.T) {
 		}
 		return len(blocked) == 1 && blocked[0].Head.EventID == head
 	})
-	op := outbox.Operator{DB: env.Pool, Mesh: m}
-	if _, err := op.Skip(t.Context(), head, outbox.Action{By: "anna", Reason: "sent by mail"}); err != nil {
+	op := operator.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Skip(t.Context(), head, operator.Action{By: "anna", Reason: "sent by mail"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, follower := range written[1:] {

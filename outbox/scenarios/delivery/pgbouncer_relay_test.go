@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -65,7 +66,10 @@ func TestErrorOfAPreparedStatementBehindAPoolerNamesTheSetting(t *testing.T) {
 				return err
 			})
 		},
-		"a read": func(db *pgxpool.Pool) error { _, err := outbox.DefaultSchema.State(t.Context(), db); return err },
+		"a read": func(db *pgxpool.Pool) error {
+			_, err := operator.DefaultSchema.State(t.Context(), db)
+			return err
+		},
 	} {
 		var err error
 		for range 2 { // the second client finds the first one's statement in the session

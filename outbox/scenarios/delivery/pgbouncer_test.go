@@ -18,6 +18,8 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -136,12 +138,12 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 		t.Errorf("%d effects, %d notes, %d bills of %d orders", n, fixture.InboxNotes(t, env), bills.Count(), orders)
 	}
 
-	all, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "orders", Status: outbox.StatusDispatched, Type: "order.created", AggregateType: "order", AggregateID: "O-1",
+	all, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Consumer: "orders", Status: outbox.StatusDispatched, Type: "order.created", AggregateType: "order", AggregateID: "O-1",
 		CreatedFrom: time.Now().Add(-time.Hour), CreatedTo: time.Now().Add(time.Hour)}, 50, "")
 	if err != nil || len(all.Items) != 50 || all.NextCursor == "" {
 		t.Fatalf("%d rows, error %v", len(all.Items), err)
 	}
-	rest, err := outbox.List(t.Context(), env.Pool, outbox.Filter{IdempotencyKey: all.Items[0].IdempotencyKey}, 0, "")
+	rest, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{IdempotencyKey: all.Items[0].IdempotencyKey}, 0, "")
 	if err != nil || len(rest.Items) != 1 {
 		t.Fatalf("%d rows, error %v", len(rest.Items), err)
 	}
@@ -151,17 +153,17 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 	}
 
 	op := fixture.Operator(env, m)
-	act := outbox.Action{By: "op", Reason: "it's time"}
+	act := operator.Action{By: "op", Reason: "it's time"}
 	doomed := env.Write(meshtest.Event("doomed"), meshtest.Event("doomed"), meshtest.Event("nobody"), meshtest.Event("nobody"))
 	for _, w := range doomed[:2] {
 		env.AwaitStatus(w.Row.ID, outbox.StatusFailed)
 	}
-	failed, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, "")
+	failed, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Status: outbox.StatusFailed}, 0, "")
 	if err != nil || len(failed.Items) != 2 || failed.Items[0].ErrorMessage != `it's \ no` {
 		t.Errorf("failed events %+v, error %v; want 2, with the handler's message", failed, err)
 	}
 	failing.Store(false)
-	for i, do := range []func(context.Context, string, outbox.Action) (outbox.Row, error){op.Replay, op.Skip, op.Dispatch, op.Fail} {
+	for i, do := range []func(context.Context, string, operator.Action) (store.Row, error){op.Replay, op.Skip, op.Dispatch, op.Fail} {
 		if _, err := do(t.Context(), doomed[i].Row.ID, act); err != nil {
 			t.Errorf("operation %d: %v", i, err)
 		}

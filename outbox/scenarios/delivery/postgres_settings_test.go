@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -38,7 +39,7 @@ func TestMeshWorksWhateverFormatsTheDatabaseSets(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				row, _, err := outbox.Get(t.Context(), tx, w[0].Row.ID)
+				row, _, err := operator.DefaultSchema.Get(t.Context(), tx, w[0].Row.ID)
 				if err != nil {
 					return err
 				}
@@ -127,7 +128,7 @@ func TestShortTimeoutsEndNoOperatorsWorkAndNoMigration(t *testing.T) {
 	})
 	for lock, work := range map[string]func() error{
 		`lock mesh.outbox`: func() error {
-			_, err := fixture.Operator(&hasty, m).Skip(t.Context(), id, outbox.Action{By: "op", Reason: "obsolete"})
+			_, err := fixture.Operator(&hasty, m).Skip(t.Context(), id, operator.Action{By: "op", Reason: "obsolete"})
 			return err
 		},
 		`select pg_advisory_xact_lock(hashtextextended('jetmesh.migrate.mesh', 0))`: func() error {

@@ -14,6 +14,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -63,8 +65,8 @@ func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 	bad.MaxRetries = 3
 	written := env.Write(bad, bad, good)
 	for _, w := range written[:2] {
-		var row outbox.Row
-		var attempts []outbox.Attempt
+		var row store.Row
+		var attempts []operator.Attempt
 		meshtest.Await(t, "the event to be exhausted", func() bool {
 			row, attempts = env.Row(w.Row.ID)
 			return row.Status == outbox.StatusFailed && row.NextRetryAt == nil && len(attempts) == 3
@@ -82,11 +84,11 @@ func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 	}
 
 	mended.Store(true)
-	op := outbox.Operator{DB: env.Pool, Mesh: m}
-	if _, err := op.Replay(t.Context(), written[0].Row.ID, outbox.Action{}); err != nil {
+	op := operator.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Replay(t.Context(), written[0].Row.ID, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.Skip(t.Context(), written[1].Row.ID, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), written[1].Row.ID, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(written[0].Row.ID, outbox.StatusDispatched)

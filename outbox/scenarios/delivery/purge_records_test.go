@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -37,11 +38,11 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 		env.AwaitStatus(ids[name], outbox.StatusFailed)
 	}
 	h.Set(nil)
-	if _, err := op.Replay(t.Context(), ids["replayed"], outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), ids["replayed"], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	row := env.AwaitStatus(ids["replayed"], outbox.StatusDispatched)
-	if _, err := op.Skip(t.Context(), ids["skipped"], outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), ids["skipped"], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	fixture.AwaitAcked(t, env, "orders", 4)
@@ -113,7 +114,7 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 		t.Errorf("open decisions %+v, error %v; want none", open, err)
 	}
 	// The failed one can still be replayed.
-	if _, err := op.Replay(t.Context(), ids["failed"], outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), ids["failed"], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(ids["failed"], outbox.StatusDispatched)
@@ -132,7 +133,7 @@ func TestRecordOutlivesTheMessagesItSpeaksOf(t *testing.T) {
 	}
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatching)
-	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	p := fixture.Purger(t, env, time.Millisecond, fixture.Week)

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/outbox/relay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -341,7 +342,7 @@ func TestWorkingRelayPurges(t *testing.T) {
 	if a.Active && b.Purged != 0 || b.Active && a.Purged != 0 {
 		t.Errorf("stats %+v and %+v; want no purge by the standby", a, b)
 	}
-	if _, _, err := outbox.Get(t.Context(), env.Pool, id); !errors.Is(err, outbox.ErrNotFound) {
+	if _, _, err := operator.DefaultSchema.Get(t.Context(), env.Pool, id); !errors.Is(err, outbox.ErrNotFound) {
 		t.Errorf("Get of a purged event: %v", err)
 	}
 	young := fixture.Keyed("young:1")

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -124,7 +125,7 @@ func TestOddHeadersAreDeliveredAndListedAsText(t *testing.T) {
 	}
 	check("delivery", (<-got).Headers)
 	check("row", env.AwaitStatus(id, outbox.StatusDispatched).Headers)
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{}, 0, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{}, 0, "")
 	if err != nil || len(page.Items) != 1 {
 		t.Fatalf("%d events, %v", len(page.Items), err)
 	}

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -299,7 +300,7 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 			t.Errorf("%s: row %+v, attempts %+v; want one failure with this case's code and exhaustion, not settled", c.consumer, row, attempts)
 		}
 	}
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Status: outbox.StatusFailed}, 0, "")
 	if err != nil || len(page.Items) != len(cases) {
 		t.Errorf("list of failed events: %d, %v", len(page.Items), err)
 	}

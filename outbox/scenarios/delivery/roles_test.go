@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/lab/testkit/promtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -40,11 +41,11 @@ func TestEachRoleMayAckInTheLongForm(t *testing.T) {
 func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	admin := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
 	relays, handlers := roles.As(admin, mesh.RoleRelay), roles.As(admin, mesh.RoleHandler)
-	operator, err := mesh.New(admin.NC, mesh.Config{Logger: admin.Log})
+	operating, err := mesh.New(admin.NC, mesh.Config{Logger: admin.Log})
 	if err != nil {
 		t.Fatal(err)
 	}
-	view := engine.NewView(operator)
+	view := engine.NewView(operating)
 	admin.Run("view", view.Run)
 	relays.Relay(outbox.RelayConfig{StreamRetention: time.Second, ClaimTimeout: time.Second, Logger: admin.Log})
 
@@ -89,7 +90,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	// What the stream has lost is published again.
 	admin.Write(fixture.Events("late", 5)...)
 	admin.AwaitCount(outbox.StatusDispatching, 5)
-	stream, err := operator.Events(t.Context())
+	stream, err := operating.Events(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	stopArchive()
 
 	// An operator's work.
-	letters, _, err := engine.Of(operator).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
+	letters, _, err := engine.Of(operating).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 	if err != nil || len(letters) != 1 {
 		t.Fatalf("%d dead letters, %v", len(letters), err)
 	}
@@ -110,37 +111,37 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 		list, _, _, err := view.List(meshtype.RecordFilter{Status: meshtype.RecordFailed}, 10, "")
 		return err == nil && len(list) == 1
 	})
-	op := outbox.Operator{DB: admin.Pool, Mesh: operator}
+	op := operator.Operator{DB: admin.Pool, Mesh: operating}
 	mended.Store(true)
-	if _, err := op.Replay(t.Context(), dead, outbox.Action{By: "ada", ResetRetries: true}); err != nil {
+	if _, err := op.Replay(t.Context(), dead, operator.Action{By: "ada", ResetRetries: true}); err != nil {
 		t.Fatal(err)
 	}
 	admin.AwaitStatus(dead, outbox.StatusDispatched)
 	mended.Store(false)
 	skipped := admin.Write(bad)[0].Row.ID
 	admin.AwaitStatus(skipped, outbox.StatusFailed)
-	if _, err := op.Skip(t.Context(), skipped, outbox.Action{By: "ada"}); err != nil {
+	if _, err := op.Skip(t.Context(), skipped, operator.Action{By: "ada"}); err != nil {
 		t.Fatal(err)
 	}
 	admin.AwaitStatus(skipped, outbox.StatusSkipped)
 	awaitRows(t, admin, "archive-on-orders", outbox.StatusDispatching, 1)
-	if _, err := op.Refill(t.Context(), "archive", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{}); err != nil {
+	if _, err := op.Refill(t.Context(), "archive", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := engine.Of(operator).Registry.RenameSubscription(t.Context(), "late", "later", true); err != nil {
+	if err := engine.Of(operating).Registry.RenameSubscription(t.Context(), "late", "later", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := engine.Of(operator).Registry.RefilterSubscription(t.Context(), "later", []string{"late", "more"}, meshtype.RefilterOptions{Force: true}); err != nil {
+	if _, err := engine.Of(operating).Registry.RefilterSubscription(t.Context(), "later", []string{"late", "more"}, meshtype.RefilterOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	if err := engine.Of(operator).Registry.RemoveSubscription(t.Context(), "archive", meshtype.RemoveOptions{Force: true, Forget: true}); err != nil {
+	if err := engine.Of(operating).Registry.RemoveSubscription(t.Context(), "archive", meshtype.RemoveOptions{Force: true, Forget: true}); err != nil {
 		t.Fatal(err)
 	}
 	awaitRows(t, admin, "archive-on-orders", outbox.StatusSkipped, 1)
 	if _, err := engine.Of(handled).Ledger.Blocked(t.Context(), "parcels"); err != nil {
 		t.Error(err)
 	}
-	if err := engine.Of(operator).DeadLetters.DiscardDeadLetter(t.Context(), letters[0].Seq); err != nil {
+	if err := engine.Of(operating).DeadLetters.DiscardDeadLetter(t.Context(), letters[0].Seq); err != nil {
 		t.Error(err)
 	}
 
@@ -152,7 +153,7 @@ func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	if err := p.Ledger(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if letters, _, err := engine.Of(operator).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, ""); err != nil || len(letters) != 0 {
+	if letters, _, err := engine.Of(operating).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, ""); err != nil || len(letters) != 0 {
 		t.Errorf("%d dead letters are left, %v", len(letters), err)
 	}
 	for _, e := range []*meshtest.Env{admin, relays, handlers} {

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,7 +33,7 @@ func scheduledKeys(t *testing.T, e *meshtest.Env) string {
 	t.Helper()
 	var keys []string
 	for cursor := ""; ; {
-		page, err := outbox.ListScheduled(t.Context(), e.Pool, outbox.ScheduledFilter{Consumer: "reminders"}, 2, cursor)
+		page, err := operator.DefaultSchema.ListScheduled(t.Context(), e.Pool, operator.ScheduledFilter{Consumer: "reminders"}, 2, cursor)
 		if err != nil {
 			t.Fatal(err)
 		}

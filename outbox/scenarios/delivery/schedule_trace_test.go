@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -37,7 +38,7 @@ func TestScheduledEventsAreFoundByTraceWithoutAScan(t *testing.T) {
 		return n
 	}
 	before := rowsRead()
-	page, err := outbox.DefaultSchema.ListScheduled(ctx, tx, outbox.ScheduledFilter{TraceID: "trace-4000"}, 50, "")
+	page, err := operator.DefaultSchema.ListScheduled(ctx, tx, operator.ScheduledFilter{TraceID: "trace-4000"}, 50, "")
 	if read := rowsRead() - before; err != nil || len(page.Items) != 1 || read > 10 {
 		t.Errorf("%d events found, %d rows read: %v", len(page.Items), read, err)
 	}

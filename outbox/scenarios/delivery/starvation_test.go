@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -67,13 +68,13 @@ func TestReplaysOfAnAbsentOwnerDoNotStarveOthers(t *testing.T) {
 	deleteOwner(t, js, "away")
 	op := fixture.Operator(env, m)
 	for _, w := range away {
-		if _, err := op.Replay(t.Context(), w.Row.ID, outbox.Action{}); err != nil {
+		if _, err := op.Replay(t.Context(), w.Row.ID, operator.Action{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var s fixture.Sink
 	env.Handle(s.On("here"))
-	if _, err := op.Replay(t.Context(), here, outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), here, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(here, outbox.StatusDispatched)
@@ -102,8 +103,8 @@ func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatched, 1002)
 	t.Logf("1000 events took %s before", time.Since(began))
 	for _, w := range failed {
-		var refused *outbox.StateError
-		if _, err := fixture.Operator(env, m).Replay(t.Context(), w.Row.ID, outbox.Action{}); !errors.As(err, &refused) || !strings.Contains(err.Error(), "subscriber orders has no handler") {
+		var refused *operator.StateError
+		if _, err := fixture.Operator(env, m).Replay(t.Context(), w.Row.ID, operator.Action{}); !errors.As(err, &refused) || !strings.Contains(err.Error(), "subscriber orders has no handler") {
 			t.Errorf("replayed: %v", err)
 		}
 		// As a relay that is told late may find it.
@@ -191,7 +192,7 @@ func TestDuplicateOfAnEventFailedByHandIsNotPublishedAgainAndAgain(t *testing.T)
 	id := env.Write(ev)[0].Row.ID
 	m, stop := env.Handle((&fixture.Sink{}).On("unrelated"))
 	stop()
-	if _, err := fixture.Operator(env, m).Fail(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := fixture.Operator(env, m).Fail(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	other := ev

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/message/lineage"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -73,7 +74,7 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 			first := env.Write(meshtest.Event("pgx"), meshtest.Event("sql"))
 			env.AwaitCount(outbox.StatusDispatched, 3+3*4)
 			want := map[string]lineage.Cause{"pgx": {ID: first[0].Row.ID}, "audit": {ID: taps.CopyID(uuid.MustParse(first[0].Row.ID), "audit-on-pgx").String()}, "sql": {ID: first[1].Row.ID}}
-			page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "leaf", TraceID: first[0].Row.TraceID}, 0, "")
+			page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Consumer: "leaf", TraceID: first[0].Row.TraceID}, 0, "")
 			if err != nil || len(page.Items) != 3*4 {
 				t.Fatalf("the trace has %d further events (%v), want 12", len(page.Items), err)
 			}

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -73,7 +74,7 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a := outbox.Action{By: "ada", ID: "job-1"}
+			a := operator.Action{By: "ada", ID: "job-1"}
 			if _, err := fixture.Operator(env, cut).ReplayDead(t.Context(), seq, a); err == nil {
 				t.Fatal("replayed")
 			}
@@ -81,7 +82,7 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 				t.Fatalf("the dead letter is gone: %+v", list)
 			}
 			_, err = fixture.Operator(env, m).ReplayDead(t.Context(), seq, a)
-			late := (*outbox.StateError)(nil)
+			late := (*operator.StateError)(nil)
 			if err != nil && !errors.As(err, &late) {
 				t.Fatalf("again: %v", err)
 			}
@@ -114,7 +115,7 @@ func TestDeadLetterOfAnErasedEventIsNotReplayed(t *testing.T) {
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set payload = '', content_type = $1`, mesh.ErasedContentType); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fixture.Operator(env, m).ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "ada"}); !outbox.Refused(err) {
+	if _, err := fixture.Operator(env, m).ReplayDead(t.Context(), letters[0].Seq, operator.Action{By: "ada"}); !operator.Refused(err) {
 		t.Errorf("the replay was not refused: %v", err)
 	}
 	if row, _ := env.Row(id); row.Generation != 0 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -24,41 +25,41 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	op := outbox.Operator{DB: env.Pool, Mesh: m}
+	op := operator.Operator{DB: env.Pool, Mesh: m}
 	failed := failMany(t, env, "orders", 6)
 	waiting := env.Write(meshtest.Event("nobody"), meshtest.Event("nobody"))
 
-	choose := func(operation string, f outbox.Query) (targets []outbox.Target) {
+	choose := func(operation string, f operator.Query) (targets []operator.Target) {
 		t.Helper()
-		if err := op.Select(t.Context(), operation, f, func(c outbox.Selected) error { targets = append(targets, c.Target); return nil }); err != nil {
+		if err := op.Select(t.Context(), operation, f, func(c operator.Selected) error { targets = append(targets, c.Target); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return targets
 	}
-	ids := func(targets []outbox.Target) (list []string) {
+	ids := func(targets []operator.Target) (list []string) {
 		for _, t := range targets {
 			list = append(list, t.ID)
 		}
 		return list
 	}
-	chosen := choose(outbox.OpSkip, outbox.Query{Consumers: []string{"orders"}})
+	chosen := choose(operator.OpSkip, operator.Query{Consumers: []string{"orders"}})
 	if !slices.Equal(ids(chosen), ids(failed)) {
 		t.Errorf("chosen %v, not the failed ones in their order, %v", ids(chosen), ids(failed))
 	}
-	pending := choose(outbox.OpSkip, outbox.Query{Statuses: []string{outbox.StatusPending}, Consumers: []string{"nobody"}})
+	pending := choose(operator.OpSkip, operator.Query{Statuses: []string{outbox.StatusPending}, Consumers: []string{"nobody"}})
 	if !slices.Equal(ids(pending), []string{waiting[0].Row.ID, waiting[1].Row.ID}) {
 		t.Errorf("of the pending ones %v were chosen", ids(pending))
 	}
 	for _, step := range []struct {
 		op, status string
-		targets    []outbox.Target
+		targets    []operator.Target
 	}{
-		{outbox.OpSkip, outbox.StatusSkipped, append(slices.Clone(chosen[:2]), pending...)},
-		{outbox.OpDispatch, outbox.StatusDispatched, chosen[2:4]},
-		{outbox.OpFail, outbox.StatusFailed, chosen[4:]},
+		{operator.OpSkip, outbox.StatusSkipped, append(slices.Clone(chosen[:2]), pending...)},
+		{operator.OpDispatch, outbox.StatusDispatched, chosen[2:4]},
+		{operator.OpFail, outbox.StatusFailed, chosen[4:]},
 	} {
 		for range 2 { // as after a crash
-			for i, r := range op.DecideMany(t.Context(), step.op, step.targets, outbox.Action{ID: "job-" + step.op, By: "ann", Reason: "test"}) {
+			for i, r := range op.DecideMany(t.Context(), step.op, step.targets, operator.Action{ID: "job-" + step.op, By: "ann", Reason: "test"}) {
 				row, _ := env.Row(r.ID)
 				if r.Err != nil || row.Status != step.status || row.Generation != step.targets[i].Generation+1 {
 					t.Errorf("%s: %v, and the event is %s in generation %d", step.op, r.Err, row.Status, row.Generation)
@@ -66,12 +67,12 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 			}
 		}
 	}
-	for _, r := range op.DecideMany(t.Context(), outbox.OpSkip, chosen[2:4], outbox.Action{ID: "later"}) {
-		if state := (*outbox.StateError)(nil); !errors.As(r.Err, &state) || state.Status != outbox.StatusDispatched {
+	for _, r := range op.DecideMany(t.Context(), operator.OpSkip, chosen[2:4], operator.Action{ID: "later"}) {
+		if state := (*operator.StateError)(nil); !errors.As(r.Err, &state) || state.Status != outbox.StatusDispatched {
 			t.Errorf("a dispatched event was skipped: %v", r.Err)
 		}
 	}
-	groups, err := outbox.DefaultSchema.FailureSummary(t.Context(), env.Pool, outbox.GroupFilter{Consumer: "nobody"})
+	groups, err := operator.DefaultSchema.FailureSummary(t.Context(), env.Pool, operator.GroupFilter{Consumer: "nobody"})
 	if err != nil || len(groups) != 1 || groups[0].Status != outbox.StatusSkipped || groups[0].Total != 2 {
 		t.Errorf("events without an owner: %+v, %v", groups, err)
 	}
@@ -103,8 +104,8 @@ func TestOperatorsKnowTheSubscription(t *testing.T) {
 		row, _ := env.Row(slow)
 		return row.LockedBy != "" && row.LockedAt != nil && row.Status != outbox.StatusDispatched
 	})
-	op := outbox.Operator{DB: env.Pool, Mesh: m}
-	if _, err := op.Fail(t.Context(), slow, outbox.Action{}); err != nil {
+	op := operator.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Fail(t.Context(), slow, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, rec, err := op.Get(t.Context(), slow); err != nil || rec.MaxRetries != 300 || rec.Exhausted {

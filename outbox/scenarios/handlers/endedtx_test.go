@@ -15,6 +15,8 @@ import (
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -79,7 +81,7 @@ func TestHandlerThatEndsItsTransactionLosesNoEvent(t *testing.T) {
 		env.Relay(outbox.RelayConfig{})
 		for i, e := range fixture.CountedEvents(len(cases)) {
 			id := env.Write(e)[0].Row.ID
-			var row outbox.Row
+			var row store.Row
 			meshtest.Await(t, "the last attempt", func() bool {
 				row, _ = env.Row(id)
 				return row.Status == outbox.StatusDispatched || row.Status == outbox.StatusFailed && row.NextRetryAt == nil
@@ -145,7 +147,7 @@ func TestBatchThatCommitsAndThenPanicsFailsAllItsEvents(t *testing.T) {
 
 func requireReplayFails(t *testing.T, env *meshtest.Env, id string) {
 	t.Helper()
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}).Replay(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := (operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}).Replay(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the replay to fail", func() bool {

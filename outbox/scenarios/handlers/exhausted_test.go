@@ -22,6 +22,8 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -52,7 +54,7 @@ func shipsUnless(env *meshtest.Env, broken *atomic.Bool) mesh.Subscription {
 	})
 }
 
-func awaitExhaustion(t *testing.T, env *meshtest.Env, id string, generation int) (row outbox.Row, log []outbox.Attempt) {
+func awaitExhaustion(t *testing.T, env *meshtest.Env, id string, generation int) (row store.Row, log []operator.Attempt) {
 	t.Helper()
 	meshtest.Await(t, "the event to be exhausted", func() bool {
 		row, log = env.Row(id)
@@ -68,7 +70,7 @@ func requireFate(t *testing.T, env *meshtest.Env, id, want string) {
 	}
 }
 
-func codesOf(log []outbox.Attempt) string {
+func codesOf(log []operator.Attempt) string {
 	var codes []string
 	for _, a := range log {
 		codes = append(codes, a.ErrorCode)
@@ -198,7 +200,7 @@ func TestOnlyAReplayRunsTheHandlerAfterOnExhausted(t *testing.T) {
 			id := env.Write(fixture.Keyed("order-1"))[0].Row.ID
 			awaitExhaustion(t, env, id, 0)
 			replay := func() {
-				_, err := fixture.Operator(env, m).Replay(t.Context(), id, outbox.Action{By: "ada"})
+				_, err := fixture.Operator(env, m).Replay(t.Context(), id, operator.Action{By: "ada"})
 				fixture.RequireNoError(t, err)
 			}
 			replay()
@@ -376,7 +378,7 @@ func TestFailingOnExhaustedIsRetriedForAnHourAndShowsBothErrors(t *testing.T) {
 	sub.RetryFor = mesh.Off
 	m, _ := env.Handle(fixture.QuickRetries(sub))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	hasBoth := func(row outbox.Row) bool {
+	hasBoth := func(row store.Row) bool {
 		return row.ErrorCode == "on_exhausted_failed" && strings.Contains(row.ErrorMessage, "the mail is down") && strings.Contains(row.ErrorMessage, "no such address")
 	}
 	meshtest.Await(t, "retries with both errors", func() bool {
@@ -405,7 +407,7 @@ func TestProcessWithoutOnExhaustedWaitsEvenIfTheFunctionHasFailedForLong(t *test
 		return errors.New("the mail is down")
 	})))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	awaitFailure := func(text string) (row outbox.Row) {
+	awaitFailure := func(text string) (row store.Row) {
 		meshtest.Await(t, text, func() bool {
 			row, _ = env.Row(id)
 			return strings.Contains(row.ErrorMessage, text)
@@ -460,7 +462,7 @@ func TestOnExhaustedIgnoresAnOperatorsFailureAndAnEarlyCommit(t *testing.T) {
 	m, _ := env.Handle(outbox.OnExhausted(sub, markFailed))
 	marked := env.Write(fixture.Keyed("marked"))[0].Row.ID
 	env.AwaitStatus(marked, outbox.StatusFailed)
-	_, err := fixture.Operator(env, m).Fail(t.Context(), marked, outbox.Action{By: "ada"})
+	_, err := fixture.Operator(env, m).Fail(t.Context(), marked, operator.Action{By: "ada"})
 	fixture.RequireNoError(t, err)
 	awaitExhaustion(t, env, marked, 1)
 	early := env.Write(fixture.Keyed("early"))[0].Row.ID

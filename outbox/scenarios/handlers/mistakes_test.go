@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -149,7 +150,7 @@ func TestMaxAttemptsCountsFromAResetOfTheAttempts(t *testing.T) {
 		})
 	}
 	awaitExhausted(2)
-	if _, err := fixture.Operator(env, m).Replay(t.Context(), id, outbox.Action{ResetRetries: true}); err != nil {
+	if _, err := fixture.Operator(env, m).Replay(t.Context(), id, operator.Action{ResetRetries: true}); err != nil {
 		t.Fatal(err)
 	}
 	awaitExhausted(4)
@@ -162,7 +163,7 @@ func TestHandlerCanPassOnItsHeaders(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	box := outbox.New(env.Pool)
-	got := map[string]string{"tenant": "acme", mesh.PublishedIDHeader: "0193b6a0-0000-7000-8000-000000000000", outbox.RecurringHeader: "nightly", outbox.HeaderReplaces: "x"}
+	got := map[string]string{"tenant": "acme", mesh.PublishedIDHeader: "0193b6a0-0000-7000-8000-000000000000", outbox.RecurringHeader: "nightly", operator.HeaderReplaces: "x"}
 	for consumer, write := range map[string]func(context.Context, pgx.Tx, ...mesh.Event) ([]outbox.Written, error){"mail": box.Write, "": box.Publish} {
 		e := meshtest.Event(consumer)
 		e.Headers = got
@@ -336,7 +337,7 @@ func TestEveryRepeatIsRedelivered(t *testing.T) {
 		row, _ := env.Row(id)
 		return row.Status == outbox.StatusFailed && row.NextRetryAt == nil
 	})
-	_, err := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Replay(t.Context(), id, outbox.Action{})
+	_, err := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Replay(t.Context(), id, operator.Action{})
 	requireNoError(t, err)
 	if got := []bool{fixture.Take(t, runs), fixture.Take(t, runs), fixture.Take(t, runs), fixture.Take(t, runs)}; !slices.Equal(got, []bool{false, true, true, true}) {
 		t.Errorf("Redelivered was %v", got)

@@ -17,6 +17,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -41,11 +43,11 @@ func (h *history) perform(e *modelEvent, task modelTask) (told string, err error
 		h.handler.release(e.id)
 		return "ok", nil
 	}
-	do := map[string]func(context.Context, string, outbox.Action) (outbox.Row, error){
+	do := map[string]func(context.Context, string, operator.Action) (store.Row, error){
 		"replay": h.op.Replay, "skip": h.op.Skip, "fail": h.op.Fail, "dispatch": h.op.Dispatch,
 	}[task.op]
-	_, err = do(context.Background(), e.id, outbox.Action{By: "ada", ResetRetries: task.reset})
-	var state *outbox.StateError
+	_, err = do(context.Background(), e.id, operator.Action{By: "ada", ResetRetries: task.reset})
+	var state *operator.StateError
 	switch {
 	case err == nil:
 		return "ok", nil
@@ -252,7 +254,7 @@ func (h *history) crash() {
 		h.t.Skip("not here")
 	}
 	ctx := context.Background()
-	row, _, err := outbox.Get(ctx, h.env.Pool, e.id)
+	row, _, err := operator.DefaultSchema.Get(ctx, h.env.Pool, e.id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -305,7 +307,7 @@ func (h *history) repeat() {
 // forge stores an outcome that is older than what the row has.
 func (h *history) forge() {
 	e := h.pick()
-	row, _, err := outbox.Get(context.Background(), h.env.Pool, e.id)
+	row, _, err := operator.DefaultSchema.Get(context.Background(), h.env.Pool, e.id)
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -78,7 +79,7 @@ type history struct {
 	consumer  string
 	handler   modelHandler
 	m         *mesh.Mesh // of the operator
-	op        outbox.Operator
+	op        operator.Operator
 	events    []*modelEvent
 	calm      bool
 	up        bool // a runner is at work
@@ -153,7 +154,7 @@ func (h *history) settle() {
 	matches := make([][]modelState, len(h.events))
 	h.await(func() string {
 		for i, e := range h.events {
-			row, _, err := outbox.Get(context.Background(), h.env.Pool, e.id)
+			row, _, err := operator.DefaultSchema.Get(context.Background(), h.env.Pool, e.id)
 			if err != nil {
 				return err.Error()
 			}
@@ -210,7 +211,7 @@ func (h *history) checkRecords() {
 		if err != nil {
 			h.t.Fatal(err)
 		}
-		row, _, err := outbox.Get(context.Background(), h.env.Pool, e.id)
+		row, _, err := operator.DefaultSchema.Get(context.Background(), h.env.Pool, e.id)
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -279,7 +280,7 @@ func (mm *modelMesh) history(t *rapid.T) {
 	if h.m, err = mesh.New(mm.env.NC, mesh.Config{Logger: mm.env.Log}); err != nil {
 		t.Fatal(err)
 	}
-	h.op = outbox.Operator{DB: mm.env.Pool, Mesh: h.m}
+	h.op = operator.Operator{DB: mm.env.Pool, Mesh: h.m}
 	stream, err := h.m.JetStream().Stream(context.Background(), h.m.Names.EventsStream())
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -93,7 +94,7 @@ func TestConnectionThatBreaksBeforeTheHandlerCostsNoAttempt(t *testing.T) {
 		env.Handle(fixture.InFullBatches(1, once(insertEffects)))
 		env.Relay(outbox.RelayConfig{})
 		id := env.Write(fixture.CountedEvents(1)...)[0].Row.ID
-		var row outbox.Row
+		var row store.Row
 		meshtest.Await(t, "the event to end", func() bool {
 			row, _ = env.Row(id)
 			return row.Status == outbox.StatusDispatched || row.RetryCount > 0

@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -298,7 +299,7 @@ func TestEventSkippedWhileItWaitsForAConnectionIsNotHandled(t *testing.T) {
 	log, m, _ := handleLogged(env, outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), fixture.Effect))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	awaitExhausted(t, log)
-	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{By: "ann"}); err != nil {
+	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, operator.Action{By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	fixture.AwaitAcked(t, env, "orders", 1)
@@ -400,7 +401,7 @@ func TestEventThatWaitedForAConnectionInVainUsesNoRate(t *testing.T) {
 	log, m, _ := handleLogged(env, sub)
 	skipped := env.Write(meshtest.Event("orders"))[0].Row.ID
 	awaitExhausted(t, log)
-	if _, err := fixture.Operator(env, m).Skip(t.Context(), skipped, outbox.Action{By: "ann"}); err != nil {
+	if _, err := fixture.Operator(env, m).Skip(t.Context(), skipped, operator.Action{By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	fixture.AwaitAcked(t, env, "orders", 1)

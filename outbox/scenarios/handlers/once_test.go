@@ -26,6 +26,7 @@ import (
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/lab/testkit/tier"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -179,7 +180,7 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 				sub.Timeout = 0
 				env.Handle(sub)
 			}
-			if _, err := fixture.Operator(env, m).Replay(t.Context(), id, outbox.Action{}); err != nil {
+			if _, err := fixture.Operator(env, m).Replay(t.Context(), id, operator.Action{}); err != nil {
 				t.Fatal(err)
 			}
 			env.AwaitStatus(id, outbox.StatusDispatched)
@@ -274,7 +275,7 @@ func TestNotesBelongToASubscriptionByName(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.carry {
-			if n, err := outbox.RenameInbox(t.Context(), env.Pool, c.before, c.name); n != 1 || err != nil {
+			if n, err := operator.DefaultSchema.RenameInbox(t.Context(), env.Pool, c.before, c.name); n != 1 || err != nil {
 				t.Fatalf("RenameInbox moved %d notes, error %v; want 1", n, err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -19,7 +20,7 @@ func TestOnlyReplaysAndRefillsLackPublishedAt(t *testing.T) {
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
 		env.Relay(outbox.RelayConfig{})
-		op := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
+		op := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}
 		busy := errors.New("the mail server is busy")
 		for _, test := range []struct {
 			name, fairBy string
@@ -56,11 +57,11 @@ func TestOnlyReplaysAndRefillsLackPublishedAt(t *testing.T) {
 				row, _ := env.Row(id)
 				return row.Status == outbox.StatusFailed && row.NextRetryAt == nil
 			})
-			if _, err := op.Replay(t.Context(), id, outbox.Action{By: "ann", ResetRetries: true}); err != nil {
+			if _, err := op.Replay(t.Context(), id, operator.Action{By: "ann", ResetRetries: true}); err != nil {
 				t.Fatal(err)
 			}
 			env.AwaitStatus(id, outbox.StatusDispatched)
-			if _, err := op.Refill(t.Context(), test.name, test.name, time.Now().Add(-time.Hour), time.Now().Add(time.Second), outbox.RefillOptions{}); err != nil {
+			if _, err := op.Refill(t.Context(), test.name, test.name, time.Now().Add(-time.Hour), time.Now().Add(time.Second), operator.RefillOptions{}); err != nil {
 				t.Fatal(err)
 			}
 			meshtest.Await(t, "the refill of "+test.name, func() bool { return runs.Load() >= 7 })

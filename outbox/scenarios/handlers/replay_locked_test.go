@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -30,7 +31,7 @@ func TestOperationWaitsForALockedRowAndSeesItsChange(t *testing.T) {
 		}
 		skipped := make(chan error, 1)
 		go func() {
-			_, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{})
+			_, err := fixture.Operator(env, m).Skip(t.Context(), id, operator.Action{})
 			skipped <- err
 		}()
 		meshtest.Await(t, "the skip to wait for the row", func() (waits bool) {
@@ -40,7 +41,7 @@ func TestOperationWaitsForALockedRowAndSeesItsChange(t *testing.T) {
 		if err := tx.Commit(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := <-skipped; want == outbox.StatusSkipped && err != nil || want != outbox.StatusSkipped && !outbox.Refused(err) {
+		if err := <-skipped; want == outbox.StatusSkipped && err != nil || want != outbox.StatusSkipped && !operator.Refused(err) {
 			t.Errorf("skip of a row that became %s: %v", meanwhile, err)
 		}
 		env.AwaitStatus(id, want)

@@ -12,6 +12,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -30,7 +32,7 @@ func TestFailedEventIsReplayedAndItsTrailIsKept(t *testing.T) {
 	env.AwaitStatus(id, outbox.StatusFailed)
 
 	h.Set(nil)
-	row, err := op.Replay(t.Context(), id, outbox.Action{By: "ada", Reason: "it is back"})
+	row, err := op.Replay(t.Context(), id, operator.Action{By: "ada", Reason: "it is back"})
 	if err != nil || row.Status != outbox.StatusPending || row.RetryCount != 1 || row.Generation != 1 {
 		t.Fatalf("replay: %+v, %v; want pending, RetryCount 1, generation 1", row, err)
 	}
@@ -60,10 +62,10 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 	if row.NextRetryAt != nil || row.RetryCount != 1 {
 		t.Fatalf("exhausted: %+v; want RetryCount 1 and no retry planned", row)
 	}
-	failedAgain := func(reset bool) outbox.Row {
+	failedAgain := func(reset bool) store.Row {
 		t.Helper()
 		before, _ := env.Row(id)
-		if _, err := op.Replay(t.Context(), id, outbox.Action{ResetRetries: reset}); err != nil {
+		if _, err := op.Replay(t.Context(), id, operator.Action{ResetRetries: reset}); err != nil {
 			t.Fatal(err)
 		}
 		meshtest.Await(t, "the replay to fail", func() bool {
@@ -102,10 +104,10 @@ func TestSkippedEventIsNotHandled(t *testing.T) {
 		env.AwaitStatus(id, outbox.StatusDispatching)
 	}
 	op := fixture.Operator(env, m)
-	if row, err := op.Skip(t.Context(), ids[0], outbox.Action{By: "ada"}); err != nil || row.Status != outbox.StatusSkipped || row.SettledAt == nil {
+	if row, err := op.Skip(t.Context(), ids[0], operator.Action{By: "ada"}); err != nil || row.Status != outbox.StatusSkipped || row.SettledAt == nil {
 		t.Fatalf("skip: %+v, %v; want skipped and settled", row, err)
 	}
-	if row, err := op.Dispatch(t.Context(), ids[1], outbox.Action{By: "ada"}); err != nil || row.Status != outbox.StatusDispatched {
+	if row, err := op.Dispatch(t.Context(), ids[1], operator.Action{By: "ada"}); err != nil || row.Status != outbox.StatusDispatched {
 		t.Fatalf("dispatch: %+v, %v; want dispatched", row, err)
 	}
 	last := env.Write(meshtest.Event("orders"))[0].Row.ID
@@ -115,7 +117,7 @@ func TestSkippedEventIsNotHandled(t *testing.T) {
 		t.Error("the handler was run for an event that an operator had settled")
 	}
 	// Skipped is not the end: replay brings it back.
-	if _, err := op.Replay(t.Context(), ids[0], outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), ids[0], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(ids[0], outbox.StatusDispatched)
@@ -142,11 +144,11 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	env.AwaitStatus(id, outbox.StatusDispatching)
 	<-started   // else the operator's word keeps it from running
 	stopRelay() // which may find it due at once
-	row, err := fixture.Operator(env, m).Fail(t.Context(), id, outbox.Action{ErrorCode: "stuck", ErrorMessage: "it hangs"})
+	row, err := fixture.Operator(env, m).Fail(t.Context(), id, operator.Action{ErrorCode: "stuck", ErrorMessage: "it hangs"})
 	if err != nil || row.Status != outbox.StatusFailed || row.RetryCount != 1 || row.NextRetryAt == nil || row.ErrorCode != "stuck" {
 		t.Fatalf("fail: %+v, %v; want failed with code stuck, RetryCount 1, and a retry planned", row, err)
 	}
-	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, "")
+	page, err := operator.DefaultSchema.List(t.Context(), env.Pool, operator.Filter{Status: outbox.StatusFailed}, 0, "")
 	if err != nil || len(page.Items) != 1 {
 		t.Errorf("list of failed events: %+v, %v", page, err)
 	}
@@ -175,7 +177,7 @@ func TestFailureOfAnEventThatNobodyTakesCounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	if row, err := fixture.Operator(env, m).Fail(t.Context(), id, outbox.Action{}); err != nil || row.RetryCount != 1 {
+	if row, err := fixture.Operator(env, m).Fail(t.Context(), id, operator.Action{}); err != nil || row.RetryCount != 1 {
 		t.Fatalf("fail: %+v, %v; want RetryCount 1", row, err)
 	}
 	var h fixture.Switchable
@@ -208,13 +210,13 @@ func TestEventDecidedBeforeItWasMarkedIsPublishedAgain(t *testing.T) {
 	failed := env.Write(meshtest.Event("orders"))[0].Row.ID
 	<-started
 	<-started
-	if _, err := op.Skip(t.Context(), replayed, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), replayed, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.Replay(t.Context(), replayed, outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), replayed, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.Fail(t.Context(), failed, outbox.Action{}); err != nil {
+	if _, err := op.Fail(t.Context(), failed, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(replayed, outbox.StatusDispatched)
@@ -232,10 +234,10 @@ func TestUnpublishedEventIsSkippedAndReplayed(t *testing.T) {
 	}
 	op := fixture.Operator(env, m)
 	id := env.Write(fixture.Keyed("nobody"))[0].Row.ID
-	if row, err := op.Skip(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusSkipped {
+	if row, err := op.Skip(t.Context(), id, operator.Action{}); err != nil || row.Status != outbox.StatusSkipped {
 		t.Fatalf("skip: %+v, %v; want skipped", row, err)
 	}
-	if row, err := op.Replay(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusPending {
+	if row, err := op.Replay(t.Context(), id, operator.Action{}); err != nil || row.Status != outbox.StatusPending {
 		t.Fatalf("replay: %+v, %v; want pending", row, err)
 	}
 	var h fixture.Switchable
@@ -253,14 +255,14 @@ func TestOperationsRefuseWhatTheStateTableDoes(t *testing.T) {
 	var h fixture.Switchable
 	m, _ := env.Handle(h.On("orders"))
 	op := fixture.Operator(env, m)
-	ops := map[string]func(context.Context, string, outbox.Action) (outbox.Row, error){
+	ops := map[string]func(context.Context, string, operator.Action) (store.Row, error){
 		"replay": op.Replay, "skip": op.Skip, "fail": op.Fail, "dispatch": op.Dispatch,
 	}
 	dispatched := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(dispatched, outbox.StatusDispatched)
 	pending := env.Write(meshtest.Event("nobody"))[0].Row.ID
 	skipped := env.Write(meshtest.Event("nobody"))[0].Row.ID
-	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ op, id, status string }{
@@ -268,8 +270,8 @@ func TestOperationsRefuseWhatTheStateTableDoes(t *testing.T) {
 		{"skip", skipped, "skipped"}, {"fail", skipped, "skipped"}, {"dispatch", skipped, "skipped"},
 		{"replay", pending, "pending"},
 	} {
-		_, err := ops[c.op](t.Context(), c.id, outbox.Action{})
-		var state *outbox.StateError
+		_, err := ops[c.op](t.Context(), c.id, operator.Action{})
+		var state *operator.StateError
 		if !errors.As(err, &state) || state.Op != c.op || state.Status != c.status || state.EventID != c.id {
 			t.Errorf("%s of a %s event: %v", c.op, c.status, err)
 		}
@@ -277,7 +279,7 @@ func TestOperationsRefuseWhatTheStateTableDoes(t *testing.T) {
 			t.Errorf("%s changed a %s event to %s", c.op, c.status, row.Status)
 		}
 	}
-	if _, err := op.Replay(t.Context(), "00000000-0000-0000-0000-000000000000", outbox.Action{}); !errors.Is(err, outbox.ErrNotFound) {
+	if _, err := op.Replay(t.Context(), "00000000-0000-0000-0000-000000000000", operator.Action{}); !errors.Is(err, outbox.ErrNotFound) {
 		t.Errorf("unknown event: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -26,7 +27,7 @@ func TestReplaysPassThoseThatAreNotMarkedYet(t *testing.T) {
 	targets := failMany(t, env, "orders", n)
 	stopRelay()
 	h.Set(nil)
-	if got := replayed(fixture.Operator(env, m).ReplayMany(t.Context(), targets, outbox.Action{})); got != n {
+	if got := replayed(fixture.Operator(env, m).ReplayMany(t.Context(), targets, operator.Action{})); got != n {
 		t.Fatalf("%d of %d are replayed", got, n)
 	}
 	tx, err := env.Pool.Begin(t.Context())

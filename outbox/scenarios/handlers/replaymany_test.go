@@ -21,14 +21,15 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // failMany writes events whose handler fails for good, and waits until they have.
-func failMany(tb testing.TB, env *meshtest.Env, consumer string, n int) []outbox.Target {
+func failMany(tb testing.TB, env *meshtest.Env, consumer string, n int) []operator.Target {
 	tb.Helper()
-	var targets []outbox.Target
+	var targets []operator.Target
 	before := env.Count(outbox.StatusFailed)
 	for len(targets) < n {
 		events := make([]mesh.Event, min(n-len(targets), 500))
@@ -37,7 +38,7 @@ func failMany(tb testing.TB, env *meshtest.Env, consumer string, n int) []outbox
 			events[i].MaxRetries = mesh.NoRetries
 		}
 		for _, w := range env.Write(events...) {
-			targets = append(targets, outbox.Target{ID: w.Row.ID})
+			targets = append(targets, operator.Target{ID: w.Row.ID})
 		}
 	}
 	env.AwaitCount(outbox.StatusFailed, before+n)
@@ -45,16 +46,16 @@ func failMany(tb testing.TB, env *meshtest.Env, consumer string, n int) []outbox
 }
 
 // replayUntilDecided repeats a call whose answers a starved server has swallowed.
-func replayUntilDecided(tb testing.TB, op outbox.Operator, targets []outbox.Target, a outbox.Action) (results []outbox.Replayed) {
+func replayUntilDecided(tb testing.TB, op operator.Operator, targets []operator.Target, a operator.Action) (results []operator.Replayed) {
 	tb.Helper()
 	meshtest.Await(tb, "every replay to be decided", func() bool {
 		results = op.ReplayMany(context.Background(), targets, a)
-		return !slices.ContainsFunc(results, func(r outbox.Replayed) bool { return r.Err != nil && !outbox.Refused(r.Err) })
+		return !slices.ContainsFunc(results, func(r operator.Replayed) bool { return r.Err != nil && !operator.Refused(r.Err) })
 	})
 	return results
 }
 
-func replayed(results []outbox.Replayed) (n int) {
+func replayed(results []operator.Replayed) (n int) {
 	for _, r := range results {
 		if r.Err == nil {
 			n++
@@ -75,22 +76,22 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	targets := failMany(t, env, "orders", 1200)
 	skipped, moved := targets[7].ID, targets[8].ID
 	h.Set(nil)
-	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.Replay(t.Context(), moved, outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), moved, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(moved, outbox.StatusDispatched)
 	unknown := uuid.NewString()
-	all := append(targets[:1200:1200], outbox.Target{ID: unknown}, outbox.Target{ID: "no-uuid"}, targets[3])
-	a := outbox.Action{By: "ada", Reason: "it is back", ID: "job-1"}
+	all := append(targets[:1200:1200], operator.Target{ID: unknown}, operator.Target{ID: "no-uuid"}, targets[3])
+	a := operator.Action{By: "ada", Reason: "it is back", ID: "job-1"}
 	for round := range 2 { // the second one finds everything done
 		results := replayUntilDecided(t, op, all, a)
 		if n := replayed(results); n != 1198 {
 			t.Fatalf("round %d: %d replayed", round, n)
 		}
-		state, field := (*outbox.StateError)(nil), (*mesh.FieldError)(nil)
+		state, field := (*operator.StateError)(nil), (*mesh.FieldError)(nil)
 		for i, r := range results {
 			switch {
 			case r.ID != all[i].ID:
@@ -103,7 +104,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 			default:
 				t.Fatalf("round %d: result %+v; want a replay or a refusal", round, r)
 			}
-			if !outbox.Refused(r.Err) {
+			if !operator.Refused(r.Err) {
 				t.Errorf("%v is no refusal", r.Err)
 			}
 		}
@@ -124,7 +125,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 		return err == nil && len(open) == 2
 	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
-	if r := op.ReplayMany(t.Context(), []outbox.Target{{ID: skipped, Generation: outbox.AnyGeneration}}, a); r[0].Err != nil || r[0].Generation != 2 {
+	if r := op.ReplayMany(t.Context(), []operator.Target{{ID: skipped, Generation: operator.AnyGeneration}}, a); r[0].Err != nil || r[0].Generation != 2 {
 		t.Errorf("skipped: %+v; want a replay in generation 2", r)
 	}
 	env.AwaitStatus(skipped, outbox.StatusDispatched)
@@ -149,15 +150,15 @@ func TestOfReplaysAndSkipsThatMeetOneWins(t *testing.T) {
 		wg.Go(func() {
 			if i == 3 {
 				for j, target := range targets[:40] {
-					_, err := op.Skip(context.Background(), target.ID, outbox.Action{})
+					_, err := op.Skip(context.Background(), target.ID, operator.Action{})
 					wins[i][j] = err == nil
-					if err != nil && !outbox.Refused(err) {
+					if err != nil && !operator.Refused(err) {
 						t.Error(err)
 					}
 				}
 				return
 			}
-			for j, r := range replayUntilDecided(t, op, targets, outbox.Action{ID: fmt.Sprint("job-", i)}) {
+			for j, r := range replayUntilDecided(t, op, targets, operator.Action{ID: fmt.Sprint("job-", i)}) {
 				wins[i][j] = r.Err == nil
 			}
 		})
@@ -222,7 +223,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				t.Fatal(errs)
 			}
 			if repeated {
-				results := replayUntilDecided(t, op, targets, outbox.Action{ID: "job-1"})
+				results := replayUntilDecided(t, op, targets, operator.Action{ID: "job-1"})
 				for _, r := range results {
 					if r.Err != nil || !r.Before || r.Generation != 1 {
 						t.Errorf("result %+v; want generation 1, reported as replayed before", r)
@@ -256,7 +257,7 @@ func TestReplaysThatNobodyOwnsAreToldOnce(t *testing.T) {
 	}
 	op := fixture.Operator(env, m)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	if _, err := op.Skip(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	var wg sync.WaitGroup
@@ -264,11 +265,11 @@ func TestReplaysThatNobodyOwnsAreToldOnce(t *testing.T) {
 	for i := range won {
 		wg.Go(func() {
 			if i%2 == 0 {
-				_, err := op.Replay(context.Background(), id, outbox.Action{})
+				_, err := op.Replay(context.Background(), id, operator.Action{})
 				won[i] = err == nil
 				return
 			}
-			won[i] = op.ReplayMany(context.Background(), []outbox.Target{{ID: id, Generation: outbox.AnyGeneration}}, outbox.Action{})[0].Err == nil
+			won[i] = op.ReplayMany(context.Background(), []operator.Target{{ID: id, Generation: operator.AnyGeneration}}, operator.Action{})[0].Err == nil
 		})
 	}
 	wg.Wait()
@@ -307,7 +308,7 @@ func BenchmarkReplayMany(b *testing.B) {
 				}
 				b.StartTimer()
 				began := time.Now()
-				if got := replayed(fixture.Operator(env, m).ReplayMany(b.Context(), targets, outbox.Action{ID: "bench"})); got != n {
+				if got := replayed(fixture.Operator(env, m).ReplayMany(b.Context(), targets, operator.Action{ID: "bench"})); got != n {
 					b.Fatalf("%d replayed", got)
 				}
 				b.ReportMetric(n/time.Since(began).Seconds(), "replays/s")
@@ -338,13 +339,13 @@ func TestUnreadableRecordFailsItsEventAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i, r := range op.ReplayMany(t.Context(), targets, outbox.Action{}) {
+	for i, r := range op.ReplayMany(t.Context(), targets, operator.Action{}) {
 		if broken[targets[i].ID] != errors.Is(r.Err, meshtype.ErrUnreadable) || !broken[targets[i].ID] && r.Err != nil {
 			t.Errorf("event %d: %v", i, r.Err)
 		}
 	}
 	env.AwaitCount(outbox.StatusDispatched, len(targets)-len(broken))
-	if _, err := op.Replay(t.Context(), targets[3].ID, outbox.Action{}); !errors.Is(err, meshtype.ErrUnreadable) {
+	if _, err := op.Replay(t.Context(), targets[3].ID, operator.Action{}); !errors.Is(err, meshtype.ErrUnreadable) {
 		t.Errorf("alone: %v", err)
 	}
 }

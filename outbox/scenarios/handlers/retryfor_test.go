@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -191,7 +192,7 @@ func TestWhatEndsRetryFor(t *testing.T) {
 				t.Errorf("%s the exhausted events are those of %q, want %q", when, got, want)
 			}
 		}
-		operator := fixture.Operator(env, m)
+		op := fixture.Operator(env, m)
 
 		time.Sleep(55 * time.Second)
 		expect("within RetryFor", "attempts permanent writer")
@@ -200,7 +201,7 @@ func TestWhatEndsRetryFor(t *testing.T) {
 				t.Errorf("the event of %s has failed %d times, want %d", consumer, row.RetryCount, want)
 			}
 		}
-		_, err := operator.Skip(env.Context(), ids["skipped"], outbox.Action{By: "test"})
+		_, err := op.Skip(env.Context(), ids["skipped"], operator.Action{By: "test"})
 		fixture.RequireNoError(t, err)
 		time.Sleep(15 * time.Second)
 		expect("after RetryFor", "attempts default permanent writer")
@@ -208,11 +209,11 @@ func TestWhatEndsRetryFor(t *testing.T) {
 			t.Errorf("%d attempts were announced as the last, want 1", n)
 		}
 
-		_, err = operator.Replay(env.Context(), ids["default"], outbox.Action{By: "test"})
+		_, err = op.Replay(env.Context(), ids["default"], operator.Action{By: "test"})
 		fixture.RequireNoError(t, err)
 		time.Sleep(2 * time.Second)
 		expect("after a replay", "attempts default permanent writer")
-		_, err = operator.Replay(env.Context(), ids["default"], outbox.Action{By: "test", ResetRetries: true})
+		_, err = op.Replay(env.Context(), ids["default"], operator.Action{By: "test", ResetRetries: true})
 		fixture.RequireNoError(t, err)
 		time.Sleep(30 * time.Second)
 		expect("after a replay with fresh retries", "attempts permanent writer")

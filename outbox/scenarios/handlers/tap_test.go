@@ -15,6 +15,8 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -61,7 +63,7 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 		}
 		return nil
 	}
-	awaitRuns := func(subscription string, row outbox.Row, n int) {
+	awaitRuns := func(subscription string, row store.Row, n int) {
 		t.Helper()
 		meshtest.Await(t, fmt.Sprint(n, " runs at ", subscription), func() bool {
 			mu.Lock()
@@ -90,13 +92,13 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 	op := fixture.Operator(env, m)
 	for seq := uint64(1); seq <= 2; seq++ { // the owner's and the tap's
 		meshtest.Await(t, "a dead letter", func() bool { _, err := engine.Of(m).DeadLetters.DeadLetter(t.Context(), seq); return err == nil })
-		if _, err := op.ReplayDead(t.Context(), seq, outbox.Action{}); err != nil {
+		if _, err := op.ReplayDead(t.Context(), seq, operator.Action{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, name := range []string{"orders", "search"} {
 		awaitRuns(name, bad, 3)
-		if _, err := op.Refill(t.Context(), name, "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{}); err != nil {
+		if _, err := op.Refill(t.Context(), name, "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		awaitRuns(name, good, 2)

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -62,7 +63,7 @@ func TestRelayRefusesAReplacedOriginal(t *testing.T) {
 			requireReplaced(t, copied)
 			fixture.StartRelay(t, original)
 
-			if _, err := outbox.DefaultSchema.Detach(t.Context(), copied.Pool); err != nil {
+			if _, err := operator.DefaultSchema.Detach(t.Context(), copied.Pool); err != nil {
 				t.Fatal(err)
 			}
 			fixture.StartRelay(t, copied)
@@ -93,27 +94,27 @@ func TestOperatorRefusesAReplacedOriginal(t *testing.T) {
 
 	refused := func(name string, err error) {
 		t.Helper()
-		if !outbox.Refused(err) || !strings.Contains(err.Error(), "has replaced this database") {
+		if !operator.Refused(err) || !strings.Contains(err.Error(), "has replaced this database") {
 			t.Errorf("%s: got %v, want a final refusal of the replaced database", name, err)
 		}
 	}
 	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	_, err = op.ReplayDead(ctx, dead.CachedInfo().State.LastSeq, outbox.Action{})
+	_, err = op.ReplayDead(ctx, dead.CachedInfo().State.LastSeq, operator.Action{})
 	refused("ReplayDead", err)
-	_, err = op.Skip(ctx, id, outbox.Action{})
+	_, err = op.Skip(ctx, id, operator.Action{})
 	refused("Skip", err)
-	refused("ReplayMany", op.ReplayMany(ctx, []outbox.Target{{ID: id, Generation: outbox.AnyGeneration}}, outbox.Action{})[0].Err)
-	_, err = op.Replace(ctx, id, outbox.Edit{Payload: []byte(`{}`)}, outbox.Action{})
+	refused("ReplayMany", op.ReplayMany(ctx, []operator.Target{{ID: id, Generation: operator.AnyGeneration}}, operator.Action{})[0].Err)
+	_, err = meshtest.Replace(ctx, op, id, operator.Edit{Payload: []byte(`{}`)}, operator.Action{})
 	refused("Replace", err)
-	refused("Redeliver", op.Redeliver(ctx, "search", id, outbox.Action{}))
-	_, err = op.Refill(ctx, "search", "orders", from, to, outbox.RefillOptions{})
+	refused("Redeliver", op.Redeliver(ctx, "search", id, operator.Action{}))
+	_, err = op.Refill(ctx, "search", "orders", from, to, operator.RefillOptions{})
 	refused("Refill", err)
-	_, err = live.Refill(ctx, "orders", "orders", from, to, outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: op.DB}})
+	_, err = live.Refill(ctx, "orders", "orders", from, to, operator.RefillOptions{ForgetNotes: true, Inbox: operator.Database{DB: op.DB}})
 	refused("Refill its inbox", err)
-	_, err = op.GiveUp(ctx, outbox.Unwanted{Consumer: "orders"}, outbox.Action{})
+	_, err = op.GiveUp(ctx, operator.Unwanted{Consumer: "orders"}, operator.Action{})
 	refused("GiveUp", err)
 
-	if _, err := live.Skip(ctx, id, outbox.Action{}); err != nil {
+	if _, err := live.Skip(ctx, id, operator.Action{}); err != nil {
 		t.Errorf("the copy cannot skip the event: %v", err)
 	}
 }
@@ -128,14 +129,14 @@ func TestUnadoptedCopyDecidesNothingForItsOriginal(t *testing.T) {
 	stop()
 	op := fixture.Operator(original.Copy(), original.NewMesh())
 
-	_, skip := op.Skip(ctx, id, outbox.Action{})
-	_, giveUp := op.GiveUp(ctx, outbox.Unwanted{Consumer: "orders"}, outbox.Action{})
+	_, skip := op.Skip(ctx, id, operator.Action{})
+	_, giveUp := op.GiveUp(ctx, operator.Unwanted{Consumer: "orders"}, operator.Action{})
 	for name, err := range map[string]error{"skip": skip, "give up": giveUp} {
 		if err == nil || !strings.Contains(err.Error(), "jetmesh outbox detach") {
 			t.Errorf("%s: got %v, want a refusal that names the remedy", name, err)
 		}
 	}
-	if !errors.As(skip, new(*outbox.StateError)) {
+	if !errors.As(skip, new(*operator.StateError)) {
 		t.Errorf("got %v, want a StateError", skip)
 	}
 	if got := fixture.Records(t, op.Mesh); len(got) > 0 {
@@ -151,10 +152,10 @@ func TestCopyOfATemplateIsNoOriginalsAfterItsFirstLease(t *testing.T) {
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	exec(t, env, `update mesh.meta set lease_epoch = 1`)
 
-	if _, err := fixture.Operator(env, env.NewMesh()).Skip(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := fixture.Operator(env, env.NewMesh()).Skip(t.Context(), id, operator.Action{}); err != nil {
 		t.Error(err)
 	}
-	sources, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+	sources, err := operator.DefaultSchema.Sources(t.Context(), env.Pool)
 	if err != nil || len(sources.Original) > 0 {
 		t.Errorf("got %+v, %v; want no original", sources, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -110,7 +111,7 @@ func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 				t.Error("an event in place of one that is purged was not handled")
 			}
 
-			if _, err := op.Skip(t.Context(), failed, outbox.Action{}); err != nil {
+			if _, err := op.Skip(t.Context(), failed, operator.Action{}); err != nil {
 				t.Fatal(err)
 			}
 			if fixture.Records(t, m)["orders."+failed] != meshtype.RecordSkipped || !fixture.DeadIDs(t, m)["orders."+failed] {

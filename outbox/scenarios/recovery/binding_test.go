@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -97,12 +98,12 @@ func (s *twoServices) expectShared(a, b *meshtest.Env) {
 	})
 }
 
-func (s *twoServices) move(from, to string, opts outbox.MoveOptions) (outbox.Moved, error) {
-	op := outbox.Operator{DB: s.shop.Pool, Mesh: s.shop.NewMesh()}
+func (s *twoServices) move(from, to string, opts operator.MoveOptions) (operator.Moved, error) {
+	op := operator.Operator{DB: s.shop.Pool, Mesh: s.shop.NewMesh()}
 	return op.Move(s.t.Context(), mesh.Move{From: from, To: to}, opts)
 }
 
-func databaseOf(env *meshtest.Env) outbox.Database { return outbox.Database{DB: env.Pool} }
+func databaseOf(env *meshtest.Env) operator.Database { return operator.Database{DB: env.Pool} }
 
 func TestFurtherDatabaseOnASingleConnectionTakesNoEvent(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
@@ -153,10 +154,10 @@ func TestFurtherDatabaseTakesNoEventUntilAMove(t *testing.T) {
 				firstLog, _ := s.startOn(s.billing, on(s.billing))
 				s.expectAllIn(s.billing)
 
-				if _, err := s.move("billing", "billing", outbox.MoveOptions{ToInbox: databaseOf(other)}); err == nil || !strings.Contains(err.Error(), "billing is bound to") {
+				if _, err := s.move("billing", "billing", operator.MoveOptions{ToInbox: databaseOf(other)}); err == nil || !strings.Contains(err.Error(), "billing is bound to") {
 					s.t.Errorf("a move that would leave the notes behind: %v", err)
 				}
-				moved, err := s.move("billing", "billing", outbox.MoveOptions{Inbox: databaseOf(s.billing), ToInbox: databaseOf(other)})
+				moved, err := s.move("billing", "billing", operator.MoveOptions{Inbox: databaseOf(s.billing), ToInbox: databaseOf(other)})
 				if err != nil || moved.Notes != 40 {
 					s.t.Fatalf("moved %+v: %v", moved, err)
 				}
@@ -229,7 +230,7 @@ func TestSubscriberLeavesADatabaseThatIsGoneWithTheDataOfNATS(t *testing.T) {
 		s.shop.Relay(outbox.RelayConfig{})
 		s.startOn(other)
 		time.Sleep(time.Minute)
-		_, err := s.move("billing", "billing", outbox.MoveOptions{NoInbox: true, ToInbox: databaseOf(other)})
+		_, err := s.move("billing", "billing", operator.MoveOptions{NoInbox: true, ToInbox: databaseOf(other)})
 		requireNoError(s.t, err)
 		s.expectAllIn(other)
 	})
@@ -258,7 +259,7 @@ func TestMoveToANewNameBindsThatName(t *testing.T) {
 				right, wrong := s.billing, s.further()
 				s.startOn(s.billing)
 				s.expectAllIn(s.billing)
-				opts := outbox.MoveOptions{Inbox: databaseOf(s.billing)}
+				opts := operator.MoveOptions{Inbox: databaseOf(s.billing)}
 				if leaves {
 					right, wrong = wrong, right
 					opts.ToInbox = databaseOf(right)
@@ -306,7 +307,7 @@ func TestDatabasesFromBeforeTheBindingGoOnUntilAnOperatorChooses(t *testing.T) {
 				s.startOn(s.further())
 				s.expectShared(s.billing, other)
 				meshtest.Await(s.t, "the warning", func() bool { return log.Has("runs on several databases", "jetmesh subs move billing billing") })
-				_, err := s.move("billing", "billing", outbox.MoveOptions{ToInbox: databaseOf(s.billing)})
+				_, err := s.move("billing", "billing", operator.MoveOptions{ToInbox: databaseOf(s.billing)})
 				requireNoError(s.t, err)
 				s.expectAllIn(s.billing)
 			})
@@ -374,7 +375,7 @@ func TestDatabaseWithoutTheMigrationRunsOnlyAnUnboundSubscriber(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		s.startOn(s.billing) // it is not the first, although nothing is bound
 		s.expectAllIn(old)
-		_, err := s.move("billing", "billing", outbox.MoveOptions{NoInbox: true, ToInbox: databaseOf(s.billing)})
+		_, err := s.move("billing", "billing", operator.MoveOptions{NoInbox: true, ToInbox: databaseOf(s.billing)})
 		requireNoError(s.t, err)
 		meshtest.Await(s.t, "the process to wait", func() bool { return log.Has(waitsLine, "jetmesh migrate up") })
 		s.expectAllIn(s.billing)
@@ -459,7 +460,7 @@ func TestDumpBesideItsOriginalWaitsUntilItIsAdopted(t *testing.T) {
 		log, _ := s.startOn(s.billing)
 		s.expectAllIn(s.billing)
 
-		op := outbox.Operator{DB: copied.Pool, Mesh: copied.NewMesh()}
+		op := operator.Operator{DB: copied.Pool, Mesh: copied.NewMesh()}
 		adoption, err := op.Adoption(s.t.Context())
 		requireNoError(s.t, errors.Join(err, op.Adopt(s.t.Context(), adoption)))
 		meshtest.Await(s.t, "the original to wait", func() bool { return log.Has(waitsLine) })
@@ -475,7 +476,7 @@ func TestDetachedCloneIsAFurtherDatabase(t *testing.T) {
 		stop()
 		time.Sleep(time.Minute)
 		clone := s.dump()()
-		_, err := outbox.Schema("mesh").Detach(s.t.Context(), clone.Pool)
+		_, err := operator.Schema("mesh").Detach(s.t.Context(), clone.Pool)
 		requireNoError(s.t, err)
 		s.startOn(clone)
 		s.startOn(s.billing)

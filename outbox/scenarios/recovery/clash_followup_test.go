@@ -14,6 +14,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -74,7 +76,7 @@ func (f followUps) runClashes(n int) {
 		f.t.Fatalf("got the clashes %+v, want %d", clashes, n)
 	}
 	for _, c := range clashes {
-		_, err := op.Replay(f.t.Context(), c.EventID, outbox.Action{})
+		_, err := op.Replay(f.t.Context(), c.EventID, operator.Action{})
 		requireNoError(f.t, err)
 	}
 	time.Sleep(10 * time.Second)
@@ -244,7 +246,7 @@ func TestEditedClashKeepsItsFollowUpAndPassesNothingToASchedule(t *testing.T) {
 		f.place(1, 11)
 		time.Sleep(5 * time.Second)
 		op := f.shopOperator()
-		_, err := op.Replace(f.t.Context(), f.clashes(op)[0].EventID, outbox.Edit{Payload: []byte("12")}, outbox.Action{})
+		_, err := meshtest.Replace(f.t.Context(), op, f.clashes(op)[0].EventID, operator.Edit{Payload: []byte("12")}, operator.Action{})
 		requireNoError(f.t, err)
 		time.Sleep(10 * time.Second)
 		f.expectArrivals("invoice 1", "invoice 1")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -23,9 +24,9 @@ func (s *twoServices) purge() {
 func (s *twoServices) expectLog(order, want string) {
 	s.t.Helper()
 	id := scan[string](s.t, s.shop, `select id::text from mesh.outbox where aggregate_id = '`+order+`'`)
-	_, attempts, err := outbox.Get(s.t.Context(), s.shop.Pool, id)
+	_, attempts, err := operator.DefaultSchema.Get(s.t.Context(), s.shop.Pool, id)
 	requireNoError(s.t, err)
-	has := slices.ContainsFunc(attempts, func(a outbox.Attempt) bool { return strings.Contains(a.ErrorMessage, want) })
+	has := slices.ContainsFunc(attempts, func(a operator.Attempt) bool { return strings.Contains(a.ErrorMessage, want) })
 	if want == "" && len(attempts) > 0 || want != "" && !has {
 		s.t.Errorf("order %s has the log %+v, want %q", order, attempts, want)
 	}
@@ -67,7 +68,7 @@ func TestPurgedKeyIsAClashOrALoggedRepeat(t *testing.T) {
 				if len(clashes) != 1 || clashes[0].AggregateID != "2" {
 					s.t.Fatalf("got the clashes %+v, want that of order 2", clashes)
 				}
-				_, err := op.Replay(s.t.Context(), clashes[0].EventID, outbox.Action{})
+				_, err := op.Replay(s.t.Context(), clashes[0].EventID, operator.Action{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 21, 30)
 			})

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -20,10 +21,10 @@ import (
 
 // storeAsCopy turns an exhausted clash into the other stored form: its event is settled, and an exhausted copy with an id
 // of its own stands for it.
-func (s *twoServices) storeAsCopy(op outbox.Operator, exhausted meshtype.DeadLetter, lostID string) {
+func (s *twoServices) storeAsCopy(op operator.Operator, exhausted meshtype.DeadLetter, lostID string) {
 	ctx, engine := s.t.Context(), engine.Of(op.Mesh)
 	kept := exhausted.Event
-	_, err := op.Skip(ctx, kept.ID, outbox.Action{})
+	_, err := op.Skip(ctx, kept.ID, operator.Action{})
 	requireNoError(s.t, err)
 	kept.ID = uuid.NewString()
 	rec := ledger.NewRecord(&kept, exhausted.Subscription, time.Now())
@@ -60,7 +61,7 @@ func TestStoredCopiesOfDroppedClashesWaitForADecision(t *testing.T) {
 		if len(clashes) != 2 || clashes[0].DeadLetter == 0 || clashes[1].DeadLetter == 0 {
 			s.t.Fatalf("got the clashes %+v, want the dead letters of orders 2 and 3", clashes)
 		}
-		_, err = op.ReplayDead(s.t.Context(), clashes[0].DeadLetter, outbox.Action{})
+		_, err = op.ReplayDead(s.t.Context(), clashes[0].DeadLetter, operator.Action{})
 		requireNoError(s.t, err)
 		requireNoError(s.t, upkeep.Discard(s.t.Context(), op.Mesh, clashes[1].DeadLetter, "anna"))
 		s.expectAmounts(10, 20, 21, 30, 40)

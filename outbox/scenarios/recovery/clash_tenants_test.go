@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -140,7 +141,7 @@ func TestRefillForgetsTheNoteThatARepeatWithAnotherAggregateMeets(t *testing.T) 
 			time.Sleep(10 * time.Second)
 		}
 		f.expectArrivals("invoice 0")
-		options := outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: f.billing.Pool}}
+		options := operator.RefillOptions{ForgetNotes: true, Inbox: operator.Database{DB: f.billing.Pool}}
 		_, err := f.shopOperator().Refill(f.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), options)
 		requireNoError(f.t, err)
 		time.Sleep(10 * time.Second)

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/engine/action"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -81,11 +82,11 @@ func (s *twoServices) loseOrders() {
 	time.Sleep(10 * time.Second)
 }
 
-func (s *twoServices) shopOperator() outbox.Operator {
+func (s *twoServices) shopOperator() operator.Operator {
 	return fixture.Operator(s.shop, s.shop.NewMesh())
 }
 
-func (s *twoServices) clashes(op outbox.Operator) []repair.Clash {
+func (s *twoServices) clashes(op operator.Operator) []repair.Clash {
 	s.t.Helper()
 	clashes, err := repair.FindClashes(s.t.Context(), op)
 	requireNoError(s.t, err)
@@ -152,13 +153,13 @@ func TestNewEventUnderALostEventsKeyWaitsForADecision(t *testing.T) {
 					s.t.Errorf("%d outboxes keep their alarm after recover", n)
 				}
 
-				_, err = op.Replay(s.t.Context(), clashes[0].EventID, outbox.Action{})
+				_, err = op.Replay(s.t.Context(), clashes[0].EventID, operator.Action{})
 				requireNoError(s.t, err)
-				_, err = op.Skip(s.t.Context(), clashes[1].EventID, outbox.Action{})
+				_, err = op.Skip(s.t.Context(), clashes[1].EventID, operator.Action{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 21, 30, 40, 50)
 
-				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now(), outbox.RefillOptions{})
+				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now(), operator.RefillOptions{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 21, 30, 40, 50)
 				if open := s.clashes(op); len(open) > 0 {
@@ -187,7 +188,7 @@ func TestReplayOfAClashOutlastsFailedAttempts(t *testing.T) {
 		s.expectAmounts(10, 20, 30, 40)
 
 		op := s.shopOperator()
-		_, err := op.Replay(s.t.Context(), s.clashes(op)[0].EventID, outbox.Action{})
+		_, err := op.Replay(s.t.Context(), s.clashes(op)[0].EventID, operator.Action{})
 		requireNoError(s.t, err)
 		time.Sleep(time.Minute)
 		s.expectAmounts(10, 20, 21, 30, 40)

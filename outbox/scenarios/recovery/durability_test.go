@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/outbox"
 )
 
@@ -54,7 +55,7 @@ func TestWhatIsSeenSurvivesACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	pool.Reset()
-	if _, _, err := outbox.Get(t.Context(), pool, written[0].Row.ID); err != nil {
+	if _, _, err := operator.DefaultSchema.Get(t.Context(), pool, written[0].Row.ID); err != nil {
 		t.Errorf("the event was committed, and is lost: %v", err)
 	}
 }

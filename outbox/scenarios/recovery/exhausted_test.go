@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -182,7 +183,7 @@ func TestKeyOfALostEventThatRanOnExhaustedIsAClash(t *testing.T) {
 				if got := scan[string](s.t, s.shop, `select error_code from mesh.outbox where aggregate_id = '4'`); got != "exhausted_before" {
 					s.t.Errorf("the retry has the code %s", got)
 				}
-				_, err := op.Replay(s.t.Context(), clashes[0].EventID, outbox.Action{})
+				_, err := op.Replay(s.t.Context(), clashes[0].EventID, operator.Action{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 30, 31, 40)
 
@@ -190,7 +191,7 @@ func TestKeyOfALostEventThatRanOnExhaustedIsAClash(t *testing.T) {
 				records, err := op.Mesh.JetStream().Stream(s.t.Context(), "KV_"+op.Mesh.Names.FailuresBucket())
 				requireNoError(s.t, err)
 				requireNoError(s.t, records.Purge(s.t.Context()))
-				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now(), outbox.RefillOptions{})
+				_, err = op.Refill(s.t.Context(), "billing", "billing", time.Now().Add(-time.Hour), time.Now(), operator.RefillOptions{})
 				requireNoError(s.t, err)
 				s.expectAmounts(10, 20, 30, 31, 40)
 				if open := s.clashes(op); len(open) > 0 {

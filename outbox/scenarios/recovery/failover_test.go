@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -79,7 +80,7 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				stop()
 			}
 			for _, id := range ids["skipped"] {
-				if _, err := fixture.Operator(p.Env, m).Skip(t.Context(), id, outbox.Action{By: "ann"}); err != nil {
+				if _, err := fixture.Operator(p.Env, m).Skip(t.Context(), id, operator.Action{By: "ann"}); err != nil {
 					t.Fatal(err)
 				}
 			}

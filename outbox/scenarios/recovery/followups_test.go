@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -74,9 +75,9 @@ func (s *twoServices) leaveRecords() {
 	idOf := func(invoice int) string {
 		return scan[string](s.t, s.billing, fmt.Sprintf(`select id::text from mesh.outbox where aggregate_id = '%d'`, invoice))
 	}
-	_, err = s.operator().Replay(ctx, idOf(replayedInvoice), outbox.Action{})
+	_, err = s.operator().Replay(ctx, idOf(replayedInvoice), operator.Action{})
 	requireNoError(s.t, err)
-	_, err = s.operator().Skip(ctx, idOf(skippedInvoice), outbox.Action{})
+	_, err = s.operator().Skip(ctx, idOf(skippedInvoice), operator.Action{})
 	requireNoError(s.t, err)
 	s.billing.AwaitCount(outbox.StatusDispatched, 3)
 	time.Sleep(3 * time.Second)

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -123,7 +124,7 @@ func TestDetachedCloneHandsOverNoEventOfItsOriginal(t *testing.T) {
 	l.writeUnowned(3)
 	stop()
 	l.exec(`update mesh.meta set lease_until = null`)
-	if _, err := outbox.DefaultSchema.Detach(t.Context(), l.Pool); err != nil {
+	if _, err := operator.DefaultSchema.Detach(t.Context(), l.Pool); err != nil {
 		t.Fatal(err)
 	}
 	l.Relay(outbox.RelayConfig{})
@@ -138,7 +139,7 @@ func TestRestoredMetaKnowsTheUnownedEvents(t *testing.T) {
 	ids := l.writeUnowned(3)
 	stop()
 	source := scan[string](t, l.Env, `delete from mesh.meta returning source_id::text`)
-	if err := outbox.DefaultSchema.RestoreMeta(t.Context(), connect(t, l.Pool.Config().ConnString()), source); err != nil {
+	if err := operator.DefaultSchema.RestoreMeta(t.Context(), connect(t, l.Pool.Config().ConnString()), source); err != nil {
 		t.Fatal(err)
 	}
 	l.exec(`update mesh.meta set lease_until = null`) // no relay to wait for

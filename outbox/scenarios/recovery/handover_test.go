@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -190,15 +191,15 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 		})
 	}
 	mended.Store(true)
-	op := outbox.Operator{DB: l.Pool, Mesh: l.Admin}
+	op := operator.Operator{DB: l.Pool, Mesh: l.Admin}
 	letter, err := engine.Of(l.Admin).DeadLetters.DeadLetter(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.ReplayDead(t.Context(), 1, outbox.Action{}); err != nil {
+	if _, err := op.ReplayDead(t.Context(), 1, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.Replay(t.Context(), ids[1-slices.Index(ids, letter.ID)], outbox.Action{}); err != nil {
+	if _, err := op.Replay(t.Context(), ids[1-slices.Index(ids, letter.ID)], operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	l.awaitOrders(outbox.StatusDispatched, 2)
@@ -321,13 +322,13 @@ func TestMoveOfAnOrderedOwnerWaitsForTheHandover(t *testing.T) {
 	requireNoError(t, engine.Of(l.Admin).Place(t.Context(), l.owner(true)))
 	l.awaitOrders(outbox.StatusDispatching, 1)
 	ids = append(ids, l.write(5)...)
-	op := outbox.Operator{DB: l.Pool, Mesh: l.Admin}
-	_, err := op.Move(t.Context(), mesh.Move{From: "orders", To: "sales", Wait: 100 * time.Millisecond}, outbox.MoveOptions{NoInbox: true})
+	op := operator.Operator{DB: l.Pool, Mesh: l.Admin}
+	_, err := op.Move(t.Context(), mesh.Move{From: "orders", To: "sales", Wait: 100 * time.Millisecond}, operator.MoveOptions{NoInbox: true})
 	if refused := new(*mesh.ChangeError); !errors.As(err, refused) || !strings.Contains(err.Error(), "before it owned") {
 		t.Fatalf("move: %v", err)
 	}
 	l.Handle(l.owner(true))
-	if _, err := op.Move(t.Context(), mesh.Move{From: "orders", To: "sales"}, outbox.MoveOptions{NoInbox: true}); err != nil {
+	if _, err := op.Move(t.Context(), mesh.Move{From: "orders", To: "sales"}, operator.MoveOptions{NoInbox: true}); err != nil {
 		t.Fatal(err)
 	}
 	next := l.owner(true)
@@ -345,7 +346,7 @@ func TestMoveTakesAHandoverAlong(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.awaitOrders(outbox.StatusDispatching, 5)
-	if _, err := (outbox.Operator{DB: l.Pool, Mesh: l.Admin}).Move(t.Context(), mesh.Move{From: "orders", To: "sales"}, outbox.MoveOptions{NoInbox: true}); err != nil {
+	if _, err := (operator.Operator{DB: l.Pool, Mesh: l.Admin}).Move(t.Context(), mesh.Move{From: "orders", To: "sales"}, operator.MoveOptions{NoInbox: true}); err != nil {
 		t.Fatal(err)
 	}
 	next := l.owner(false)

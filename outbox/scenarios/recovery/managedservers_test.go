@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -70,12 +71,12 @@ func TestOpenFlowsAreNotMovedToAnotherServerOfTheirImage(t *testing.T) {
 		exec(t, env, `insert into mesh.flow (id, definition, aggregate_id, trace_id, state, step, data, progress, history)
 			values (gen_random_uuid(), 'join', '1', 't', 'running', 'waiver', '{}', '{}', '[]')`)
 		op, move := fixture.Operator(env, env.NewMesh()), mesh.Move{From: "flow-join", To: "joiner"}
-		_, err := op.Move(t.Context(), move, outbox.MoveOptions{ToInbox: outbox.Database{DB: twin.Pool}})
+		_, err := op.Move(t.Context(), move, operator.MoveOptions{ToInbox: operator.Database{DB: twin.Pool}})
 		if err == nil || !strings.Contains(err.Error(), "has open flows") {
 			t.Fatalf("moving to the other server: got %v, want a refusal", err)
 		}
 		same := pgtest.Reopen(t, env.Pool, func(*pgx.ConnConfig) {})
-		if _, err := op.Move(t.Context(), move, outbox.MoveOptions{ToInbox: outbox.Database{DB: same}}); err != nil {
+		if _, err := op.Move(t.Context(), move, operator.MoveOptions{ToInbox: operator.Database{DB: same}}); err != nil {
 			t.Errorf("moving within the database: %v", err)
 		}
 	})
@@ -96,7 +97,7 @@ func TestLostSourceIsNotThatOfAnotherServerOfTheImage(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Release()
-			source, err := outbox.DefaultSchema.LostSource(t.Context(), conn.Conn(), env.NewMesh())
+			source, err := operator.DefaultSchema.LostSource(t.Context(), conn.Conn(), env.NewMesh())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -28,7 +29,7 @@ func TestMarkProvesTheDatabaseOfASubscriberWhoseNotesArePurged(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		move := func(inbox *meshtest.Env) error {
-			opts := outbox.MoveOptions{Inbox: outbox.Database{DB: inbox.Pool}}
+			opts := operator.MoveOptions{Inbox: operator.Database{DB: inbox.Pool}}
 			_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Move(s.t.Context(), mesh.Move{From: "billing", To: "invoicing"}, opts)
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -61,7 +62,7 @@ func TestEventIsRedeliveredToOneEndpointAlone(t *testing.T) {
 	})
 	before, _ := env.Row(id)
 
-	op, act := fixture.Operator(env, m), outbox.Action{By: "ann", Reason: "they lost it", ResetRetries: true}
+	op, act := fixture.Operator(env, m), operator.Action{By: "ann", Reason: "they lost it", ResetRetries: true}
 	again := func(want int, status string) {
 		t.Helper()
 		if err := op.Redeliver(t.Context(), hook, id, act); err != nil {
@@ -79,7 +80,7 @@ func TestEventIsRedeliveredToOneEndpointAlone(t *testing.T) {
 	broken.Store(false)
 	again(4, meshtype.RecordDispatched)
 
-	state := (*outbox.StateError)(nil)
+	state := (*operator.StateError)(nil)
 	if err := op.Redeliver(t.Context(), hook, env.Write(meshtest.Event("stock"))[0].Row.ID, act); !errors.As(err, &state) {
 		t.Errorf("an event of another consumer: %v", err)
 	}

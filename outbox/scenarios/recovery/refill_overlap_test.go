@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -99,10 +100,10 @@ func (r *resender) check(err error) {
 
 func (r *resender) resend(inbox *pgxpool.Pool) {
 	r.t.Helper()
-	opts := outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: inbox}}
+	opts := operator.RefillOptions{ForgetNotes: true, Inbox: operator.Database{DB: inbox}}
 	done, err := fixture.Operator(r.env, r.mesh).Refill(r.t.Context(), r.name, r.name, time.Now().Add(-time.Hour), time.Now().Add(time.Hour), opts)
 	r.check(err)
-	if want := (outbox.Refilled{Published: 1, Forgotten: 1}); done != want {
+	if want := (operator.Refilled{Published: 1, Forgotten: 1}); done != want {
 		r.t.Errorf("%s: %+v, want %+v", r.name, done, want)
 	}
 	time.Sleep(time.Second)

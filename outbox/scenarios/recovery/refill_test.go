@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/engine/taps"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -74,8 +75,8 @@ func TestRefillGivesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 	before, _ := env.Row(ids[4])
 
 	op := fixture.Operator(env, m)
-	done, err := op.Refill(t.Context(), "hooks", "orders", from, to, outbox.RefillOptions{})
-	if want := (outbox.Refilled{Published: n - 3, Missing: 1}); err != nil || done != want {
+	done, err := op.Refill(t.Context(), "hooks", "orders", from, to, operator.RefillOptions{})
+	if want := (operator.Refilled{Published: n - 3, Missing: 1}); err != nil || done != want {
 		t.Errorf("%+v, want %+v: %v", done, want, err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, n+1+n-3)
@@ -123,7 +124,7 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	env.AwaitStatus(once, outbox.StatusDispatched)
 	env.AwaitStatus(never, outbox.StatusFailed)
 	env.AwaitStatus(marked, outbox.StatusFailed)
-	if _, err := fixture.Operator(env, m).Dispatch(t.Context(), marked, outbox.Action{By: "ann"}); err != nil {
+	if _, err := fixture.Operator(env, m).Dispatch(t.Context(), marked, operator.Action{By: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	kept := write("O-2")
@@ -132,8 +133,8 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	exec(t, env, `delete from effect where event <> $1`, kept)
 	exec(t, env, `delete from mesh.inbox where event_id <> $1`, kept)
 
-	done, err := fixture.Operator(env, m).Refill(t.Context(), "orders", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), outbox.RefillOptions{})
-	if want := (outbox.Refilled{Published: 4}); err != nil || done != want {
+	done, err := fixture.Operator(env, m).Refill(t.Context(), "orders", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour), operator.RefillOptions{})
+	if want := (operator.Refilled{Published: 4}); err != nil || done != want {
 		t.Errorf("%+v, want %+v: %v", done, want, err)
 	}
 	fixture.AwaitAcked(t, env, "orders", fixture.EventsInfo(t, env.NC).State.LastSeq) // its lag is counted a moment after a message is stored
@@ -150,7 +151,7 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	if row := env.AwaitStatus(once, outbox.StatusFailed); row.ErrorMessage != "sold out" || row.Generation != 1 || row.NextRetryAt != nil {
 		t.Errorf("row %+v; want it exhausted in generation 1 with the error 'sold out'", row)
 	}
-	if _, err := fixture.Operator(env, m).Replay(t.Context(), once, outbox.Action{}); err != nil {
+	if _, err := fixture.Operator(env, m).Replay(t.Context(), once, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(once, outbox.StatusDispatched)

@@ -11,6 +11,8 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	outboxstore "jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,7 +27,7 @@ func TestRenamedSchemaIsRefusedUntilItHasItsNameAgain(t *testing.T) {
 	const remedy = `alter schema "events" rename to "mesh"`
 	_, status := renamed.MigrationStatus(ctx, conn)
 	for name, err := range map[string]error{"MigrationStatus": status, "ValidateMigrations": renamed.ValidateMigrations(ctx, conn), "Migrate": renamed.Migrate(ctx, conn)} {
-		if !errors.As(err, new(*outbox.SchemaError)) || !strings.Contains(err.Error(), remedy) {
+		if !errors.As(err, new(*outboxstore.SchemaError)) || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("%s: %v; want a SchemaError that advises %s", name, err, remedy)
 		}
 	}
@@ -44,7 +46,7 @@ func TestConsumerThatWasRenamedWithItsOwnerIsToldToKeepItsName(t *testing.T) {
 	if err := engine.Of(m).Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("wallet", mesh.AnyType), fixture.Effect)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fixture.Operator(env, m).Move(t.Context(), mesh.Move{From: "wallet", To: "purse"}, outbox.MoveOptions{}); err != nil {
+	if _, err := fixture.Operator(env, m).Move(t.Context(), mesh.Move{From: "wallet", To: "purse"}, operator.MoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	err := engine.Of(m).Place(t.Context(), outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("purse", mesh.AnyType), fixture.Effect))

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -32,7 +33,7 @@ func TestSkipAfterARemovalHoldsForTheNextOwner(t *testing.T) {
 			env.AwaitCount(outbox.StatusDispatching, 2)
 			m := env.NewMesh()
 			requireNoError(t, engine.Of(m).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{Force: true}))
-			_, err := fixture.Operator(env, m).Skip(t.Context(), written[0].Row.ID, outbox.Action{})
+			_, err := fixture.Operator(env, m).Skip(t.Context(), written[0].Row.ID, operator.Action{})
 			requireNoError(t, err)
 
 			var got fixture.Sink
@@ -68,7 +69,7 @@ func TestRemovedOwnersSuccessDoesNotPreventASkip(t *testing.T) {
 	m := env.NewMesh()
 	requireNoError(t, engine.Of(m).Registry.RemoveSubscription(t.Context(), "orders", meshtype.RemoveOptions{Force: true}))
 	exec(t, env, `update mesh.outbox set status = 'dispatching', settled_at = null`)
-	if row, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusSkipped {
+	if row, err := fixture.Operator(env, m).Skip(t.Context(), id, operator.Action{}); err != nil || row.Status != outbox.StatusSkipped {
 		t.Errorf("the event is %q; error %v", row.Status, err)
 	}
 }
@@ -95,10 +96,10 @@ func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
 		_, _, err := engine.Of(m).Ledger.Record(t.Context(), "orders", skipped)
 		return err == nil
 	})
-	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	replacement, err := op.Replace(t.Context(), replaced, outbox.Edit{Payload: []byte("10")}, outbox.Action{})
+	replacement, err := meshtest.Replace(t.Context(), op, replaced, operator.Edit{Payload: []byte("10")}, operator.Action{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +132,7 @@ func TestSuccessOfASkippedEventIsLoggedBesideAFailureWithItsNumber(t *testing.T)
 		return mesh.Permanent(errors.New("no"))
 	}))
 	id := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed).ID
-	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{}); err != nil {
+	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	fixture.Settle(t, env, "late", wire.Outcome{EventID: id, Attempt: 1, StreamSeq: 1, StartedAt: time.Now(), PublishedAt: time.Now()})

@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/promtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -160,7 +161,7 @@ func TestStrandedEventsThatNobodyOwnsAreSeen(t *testing.T) {
 	exec(t, env, `update mesh.meta set relay_low = 8`)
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "them to be seen", func() bool {
-		b, err := outbox.DefaultSchema.Backlog(t.Context(), env.Pool)
+		b, err := operator.DefaultSchema.Backlog(t.Context(), env.Pool)
 		return err == nil && b.Pending == 7 && b.Tracked[outbox.StatusPending] == 7
 	})
 }

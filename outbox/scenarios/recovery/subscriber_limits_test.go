@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
@@ -311,7 +312,7 @@ func TestRepairNamesAMoveSinceTheBackup(t *testing.T) {
 				_, stop := s.shop.Handle(outbox.Handle(outbox.New(s.shop.Pool), mesh.RawRoute("billing", mesh.AnyType), noEffect))
 				s.handle(1)
 				stop()
-				into := outbox.MoveOptions{ToInbox: outbox.Database{DB: s.billing.Pool}}
+				into := operator.MoveOptions{ToInbox: operator.Database{DB: s.billing.Pool}}
 				_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Move(s.t.Context(), mesh.Move{From: "billing", To: "invoicing"}, into)
 				requireNoError(s.t, err)
 				sub := s.subscription()

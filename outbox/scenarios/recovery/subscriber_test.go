@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
@@ -110,7 +111,7 @@ func (s *twoServices) lose(sub mesh.Subscription) (backedUp time.Time) {
 	return backedUp
 }
 
-func (s *twoServices) operator() outbox.Operator {
+func (s *twoServices) operator() operator.Operator {
 	return fixture.Operator(s.billing, s.billing.NewMesh())
 }
 
@@ -309,7 +310,7 @@ func TestOwnersRefillHasTheEventsThatWaitedAtTheBackupAndEndsTheAlarm(t *testing
 		s.start(s.subscription())
 
 		refill := func(from time.Time) {
-			_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", from, time.Now(), outbox.RefillOptions{})
+			_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", from, time.Now(), operator.RefillOptions{})
 			requireNoError(s.t, err)
 			time.Sleep(time.Second)
 		}
@@ -326,7 +327,7 @@ func TestRefillBeforeTheSubscribersReturnPreventsTheAlarm(t *testing.T) {
 		s.shop.Relay(outbox.RelayConfig{})
 		backedUp := s.lose(s.subscription())
 		time.Sleep(time.Second)
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now(), outbox.RefillOptions{})
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now(), operator.RefillOptions{})
 		requireNoError(s.t, err)
 		s.start(s.subscription())
 		s.expectAlarm(false)
@@ -375,7 +376,7 @@ func TestRepairNamesPurgedRowsAndKeepsTheAlarmUntilAccepted(t *testing.T) {
 		}
 		s.recover(repair.Options{})
 		s.expectNotRepaired(s.awaitEnd(), "purged")
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now(), outbox.RefillOptions{})
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now(), operator.RefillOptions{})
 		requireNoError(s.t, err)
 		s.expectAlarm(true)
 		if vanished, err := repair.FindVanished(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh()), time.Time{}); err != nil || vanished.Count > 0 {
@@ -425,7 +426,7 @@ func TestRepairRepeatsALostRename(t *testing.T) {
 		s.backUp()
 		stop()
 		requireNoError(s.t, engine.Of(s.billing.NewMesh()).Registry.RenameSubscription(s.t.Context(), "billing", "invoicing", true))
-		_, err := outbox.RenameInbox(s.t.Context(), s.billing.Pool, "billing", "invoicing")
+		_, err := operator.DefaultSchema.RenameInbox(s.t.Context(), s.billing.Pool, "billing", "invoicing")
 		requireNoError(s.t, err)
 		sub := s.subscription()
 		sub.Name = "invoicing"

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -145,7 +146,7 @@ func TestDebouncedEventsKeepWaitingInABusyMesh(t *testing.T) {
 
 func TestRefillBeforeASwitchoverIsNoLoss(t *testing.T) {
 	eachServer(t, func(t *testing.T, p *loggedPair) {
-		done, err := fixture.Operator(p.Env, p.NewMesh()).Refill(t.Context(), "flow-order", "flow-order", time.Time{}, time.Now().Add(time.Hour), outbox.RefillOptions{})
+		done, err := fixture.Operator(p.Env, p.NewMesh()).Refill(t.Context(), "flow-order", "flow-order", time.Time{}, time.Now().Add(time.Hour), operator.RefillOptions{})
 		if err != nil || done.Published != 1 {
 			t.Fatalf("the refill returned %+v, %v", done, err)
 		}

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -361,7 +362,7 @@ func TestRepairRepeatsALostRenameOfATap(t *testing.T) {
 		s.backUp()
 		stop()
 		requireNoError(s.t, engine.Of(s.billing.NewMesh()).Registry.RenameSubscription(s.t.Context(), "audit", "review", true))
-		_, err := outbox.RenameInbox(s.t.Context(), s.billing.Pool, "audit", "review")
+		_, err := operator.DefaultSchema.RenameInbox(s.t.Context(), s.billing.Pool, "audit", "review")
 		requireNoError(s.t, err)
 		tap.Name = "review"
 		stop = s.start(tap)
@@ -381,7 +382,7 @@ func TestRefillOfATapEndsItsAlarm(t *testing.T) {
 		backedUp := s.loseTapped(s.tap())
 		s.start(s.tap())
 		s.expectAlarm(true)
-		_, err := s.shopOperator().Refill(s.t.Context(), "audit", "billing", backedUp, time.Now(), outbox.RefillOptions{})
+		_, err := s.shopOperator().Refill(s.t.Context(), "audit", "billing", backedUp, time.Now(), operator.RefillOptions{})
 		requireNoError(s.t, err)
 		s.expectTappedEntries(1, 2, 3, 4, 5)
 		s.expectAlarm(false)
@@ -424,7 +425,7 @@ func TestRefillGivesATapEarlierEventsAndAddedTypes(t *testing.T) {
 		expectEffects(t, env, handled, 1)
 		expectEffects(t, env, slices.Concat(early, added, later), 0)
 
-		refill := func(opts outbox.RefillOptions, want outbox.Refilled, effects int) {
+		refill := func(opts operator.RefillOptions, want operator.Refilled, effects int) {
 			t.Helper()
 			done, err := fixture.Operator(env, m).Refill(t.Context(), "audit", "orders", from, to, opts)
 			if err != nil || done != want {
@@ -435,8 +436,8 @@ func TestRefillGivesATapEarlierEventsAndAddedTypes(t *testing.T) {
 			expectEffects(t, env, slices.Concat(foreign, later), 0)
 			awaitAudited(t, env, outbox.StatusDispatched, 3)
 		}
-		refill(outbox.RefillOptions{CountIgnored: true}, outbox.Refilled{Published: 3, Noted: 1}, 1)
+		refill(operator.RefillOptions{CountIgnored: true}, operator.Refilled{Published: 3, Noted: 1}, 1)
 		// Two of the copies are now younger than the span.
-		refill(outbox.RefillOptions{ForgetNotes: true}, outbox.Refilled{Published: 3, Forgotten: 3}, 2)
+		refill(operator.RefillOptions{ForgetNotes: true}, operator.Refilled{Published: 3, Forgotten: 3}, 2)
 	})
 }

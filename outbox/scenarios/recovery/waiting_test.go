@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/lab/testkit/faketime"
 	"jetmesh/internal/lab/testkit/fixture"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	repair "jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -326,7 +327,7 @@ func TestNextEventOfAnAggregateProvesTheLossOfItsPredecessor(t *testing.T) {
 					s.write(s.shop, 1)
 					time.Sleep(time.Second)
 					id := scan[string](s.t, s.shop, `select id::text from mesh.outbox order by seq desc limit 1`)
-					_, err := s.shopOperator().Skip(s.t.Context(), id, outbox.Action{Reason: "a mistake"})
+					_, err := s.shopOperator().Skip(s.t.Context(), id, operator.Action{Reason: "a mistake"})
 					requireNoError(s.t, err)
 					want = []int{1, 2, 4}
 				}

@@ -12,6 +12,8 @@ import (
 	"jetmesh/admin"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -63,10 +65,10 @@ func withPayload(contentType, payload string) mesh.Event {
 }
 
 // newEvent waits until the tab shows another event than this one, and reads it.
-func (b *tab) newEvent(env *meshtest.Env, old string) outbox.Row {
+func (b *tab) newEvent(env *meshtest.Env, old string) store.Row {
 	b.t.Helper()
 	b.await("the new event's page", func() bool { return !strings.HasSuffix(b.address(), old) })
-	row, _, err := outbox.Get(b.t.Context(), env.Pool, strings.TrimPrefix(b.address(), "/events/"))
+	row, _, err := operator.DefaultSchema.Get(b.t.Context(), env.Pool, strings.TrimPrefix(b.address(), "/events/"))
 	if err != nil {
 		b.t.Fatal(err)
 	}

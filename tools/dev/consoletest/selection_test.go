@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -27,8 +28,8 @@ func exhaustedReceipts(t *testing.T) (*server, []outbox.Written) {
 
 func (s *server) skip(t *testing.T, id string) {
 	t.Helper()
-	operator := outbox.Operator{DB: s.env.Pool, Mesh: s.env.NewMesh()}
-	if _, err := operator.Skip(t.Context(), id, outbox.Action{By: "ann", Reason: "paid in cash"}); err != nil {
+	op := operator.Operator{DB: s.env.Pool, Mesh: s.env.NewMesh()}
+	if _, err := op.Skip(t.Context(), id, operator.Action{By: "ann", Reason: "paid in cash"}); err != nil {
 		t.Fatal(err)
 	}
 }

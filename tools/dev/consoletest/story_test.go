@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -66,8 +67,8 @@ func TestSearchLeavesOutTheOtherEventsOfARequest(t *testing.T) {
 	b.shows("h1", "order.placed for order IMP-2")
 
 	// The published event has the state of its subscriber's edited copy.
-	op, failed := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}, strings.TrimPrefix(b.address(), "/events/")
-	if _, err := op.Replace(t.Context(), failed, outbox.Edit{Payload: []byte(`{"Cents":1}`)}, outbox.Action{}); err != nil {
+	op, failed := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}, strings.TrimPrefix(b.address(), "/events/")
+	if _, err := meshtest.Replace(t.Context(), op, failed, operator.Edit{Payload: []byte(`{"Cents":1}`)}, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 3)
@@ -102,8 +103,8 @@ func TestReplacedEventIsNotCalledSkipped(t *testing.T) {
 	rejecting(env)
 	original := env.Write(withPayload("", `"typo"`))[0].Row
 	env.AwaitStatus(original.ID, outbox.StatusFailed)
-	op := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
-	edited, err := op.Replace(t.Context(), original.ID, outbox.Edit{Payload: []byte(`"fixed"`)}, outbox.Action{By: "ann"})
+	op := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}
+	edited, err := meshtest.Replace(t.Context(), op, original.ID, operator.Edit{Payload: []byte(`"fixed"`)}, operator.Action{By: "ann"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +122,7 @@ func TestReplacedEventIsNotCalledSkipped(t *testing.T) {
 	// A skipped event with the same error joins the group, and can be replayed.
 	skipped := env.Write(withPayload("", `"typo"`))[0].Row.ID
 	env.AwaitStatus(skipped, outbox.StatusFailed)
-	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+	if _, err := op.Skip(t.Context(), skipped, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	b.open("/failures")
@@ -160,7 +161,7 @@ func TestRecordSaysWhetherItsHandlerOrAnOperatorEndedIt(t *testing.T) {
 	rejecting(env)
 	event := env.Write(withPayload("", `"typo"`))[0].Row.ID
 	env.AwaitStatus(event, outbox.StatusFailed)
-	_, err := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Dispatch(t.Context(), event, outbox.Action{By: "ann"})
+	_, err := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Dispatch(t.Context(), event, operator.Action{By: "ann"})
 	must(nil, nil, err)
 
 	b := newTab(t, serve(t, env).base, desk)

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -41,9 +42,9 @@ func TestMostSevereFailuresComeBeforeSkippedEvents(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	written := env.Write(meshtest.Event("mail"), meshtest.Event("mail"), meshtest.Event("stock"))
 	env.AwaitCount(outbox.StatusFailed, 3)
-	op := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
+	op := operator.Operator{DB: env.Pool, Mesh: env.NewMesh()}
 	for _, w := range written[:2] {
-		if _, err := op.Skip(t.Context(), w.Row.ID, outbox.Action{}); err != nil {
+		if _, err := op.Skip(t.Context(), w.Row.ID, operator.Action{}); err != nil {
 			t.Fatal(err)
 		}
 	}

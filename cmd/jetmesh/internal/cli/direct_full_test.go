@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -31,7 +32,7 @@ func TestEmptiedMetaIsNoticedAndRepaired(t *testing.T) {
 		t.Helper()
 		exec(`delete from mesh.meta`)
 		in.expect(exitOK, "VERSION", append([]string{"migrate", "up"}, flags...)...)
-		st, err := outbox.DefaultSchema.State(t.Context(), in.Pool)
+		st, err := operator.DefaultSchema.State(t.Context(), in.Pool)
 		if err != nil || (st.Source == source) != sameSource || st.Lease.Epoch <= epoch {
 			t.Fatalf("%q: %+v after epoch %d, error %v", flags, st, epoch, err)
 		}
@@ -57,7 +58,7 @@ func TestEmptiedMetaIsNoticedAndRepaired(t *testing.T) {
 	meshtest.Await(t, "the relay to stand by", func() bool { return log.Has("relay works") })
 	exec(`delete from mesh.meta`)
 	meshtest.Await(t, "the relay to end", func() bool { return len(ended) > 0 })
-	if err := <-ended; !errors.Is(err, outbox.ErrMetaEmpty) {
+	if err := <-ended; !errors.Is(err, operator.ErrMetaEmpty) {
 		t.Errorf("the relay ended with %v", err)
 	}
 

@@ -27,6 +27,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/internal/webhooks/hookstream"
 	"jetmesh/mesh"
@@ -215,7 +216,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	}
 	o.expect(5, "", "erased", "events replay "+dead)
 	o.expect(5, "", "erased", "commands replay "+command.CommandID("42"))
-	if done := o.admin.Service.Operator.DecideMany(ctx, outbox.OpReplay, []outbox.Target{{ID: dead, Generation: outbox.AnyGeneration}}, outbox.Action{}); !strings.Contains(fmt.Sprint(done[0].Err), "erased") {
+	if done := o.admin.Service.Operator.DecideMany(ctx, operator.OpReplay, []operator.Target{{ID: dead, Generation: operator.AnyGeneration}}, operator.Action{}); !strings.Contains(fmt.Sprint(done[0].Err), "erased") {
 		t.Errorf("a bulk replay returned %v", done[0].Err)
 	}
 	o.expect(exitOK, "customer/42", "", "audit ls")
@@ -230,7 +231,7 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 	m, stop := env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error { source.Store(d.Source); return nil }))
 	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
 	stop()
-	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Refill(ctx, "mail", "mail", row.CreatedAt.Add(-time.Hour), time.Now(), outbox.RefillOptions{}); err != nil {
+	if _, err := (operator.Operator{DB: env.Pool, Mesh: m}).Refill(ctx, "mail", "mail", row.CreatedAt.Add(-time.Hour), time.Now(), operator.RefillOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the durable to count the refill", func() bool {

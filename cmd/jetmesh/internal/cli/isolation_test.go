@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 func TestOperatorsWorkIgnoresTheDefaultIsolation(t *testing.T) {
@@ -36,7 +36,7 @@ func TestOperatorsWorkIgnoresTheDefaultIsolation(t *testing.T) {
 
 	m.expect(exitOK, "mesh_", "", "token create --name good --permission *")
 	check("token create")
-	if _, err := outbox.RenameInbox(t.Context(), m.Pool, "mail", "mailer"); err != nil {
+	if _, err := operator.DefaultSchema.RenameInbox(t.Context(), m.Pool, "mail", "mailer"); err != nil {
 		t.Fatal(err)
 	}
 	check("RenameInbox")

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -197,7 +198,7 @@ func TestCommandsOfOperatorsSurviveALostStore(t *testing.T) {
 	if must(m.Pool.Exec(t.Context(), `select from mesh.outbox where aggregate_id = 'erased' and payload <> ''`))(t).RowsAffected() > 0 {
 		t.Error("the erased command's payload is still in Postgres")
 	}
-	if _, _, err := outbox.DefaultSchema.Get(t.Context(), m.Pool, waiting); err != nil {
+	if _, _, err := operator.DefaultSchema.Get(t.Context(), m.Pool, waiting); err != nil {
 		t.Errorf("only NATS has the command: %v", err)
 	} else {
 		awaitCommandRow(t, m.Env, replayed, false)
@@ -224,7 +225,9 @@ func TestAnyAdminServerCopiesACommandThatOnlyNATSHas(t *testing.T) {
 	second := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	second.NC = m.NC
 	second.Relay(outbox.RelayConfig{})
-	meshtest.Await(t, "the second outbox to have a source id", func() bool { return must(outbox.DefaultSchema.Sources(t.Context(), second.Pool))(t).Source != "" })
+	meshtest.Await(t, "the second outbox to have a source id", func() bool {
+		return must(operator.DefaultSchema.Sources(t.Context(), second.Pool))(t).Source != ""
+	})
 	operatedOn(t, second, func(cfg *admin.Config) { cfg.OutboxName = "billing" })
 	awaitCommandRow(t, second, id, false)
 	m.Relay(outbox.RelayConfig{}) // only now, or its admin server might have made the copy

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -26,7 +27,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	original := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	begin := func(env *meshtest.Env) (stop func()) {
 		t.Helper()
-		if _, err := outbox.DefaultSchema.AdoptCopy(t.Context(), env.Pool); err != nil {
+		if _, err := operator.DefaultSchema.AdoptCopy(t.Context(), env.Pool); err != nil {
 			t.Fatal(err)
 		}
 		relay, stop := env.Relay(outbox.RelayConfig{})

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/recovery"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -40,7 +41,7 @@ func TestRecoverListsAClashUntilItIsDecided(t *testing.T) {
 	shop.AwaitCount(outbox.StatusFailed, 1)
 	on := shop.on(shop.Env)
 	shop.expect(6, "key order-placed:2", "clashes of keys wait for your decision", "recover --yes"+on)
-	clashes := must(recovery.FindClashes(t.Context(), outbox.Operator{DB: shop.Pool, Mesh: shop.NewMesh()}))(t)
+	clashes := must(recovery.FindClashes(t.Context(), operator.Operator{DB: shop.Pool, Mesh: shop.NewMesh()}))(t)
 	shop.expect(exitOK, "", "", "events replay "+clashes[0].EventID)
 	shop.AwaitCount(outbox.StatusDispatched, 2)
 	shop.expect(6, "This database has lost events", "not everything can be repaired", "recover"+on) // order 2 stays lost

@@ -17,6 +17,8 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -84,22 +86,22 @@ func TestGrantsSufficeToMigrateReadAndOperate(t *testing.T) {
 			c.Password = "x"
 		}), nc)
 	}
-	app, operator := as("app"), as("watcher")
+	app, watcher := as("app"), as("watcher")
 	as("relay").Relay(outbox.RelayConfig{})
 	m, _ := app.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
-	op := outbox.Operator{DB: operator.Pool, Mesh: m}
-	for _, do := range []func(context.Context, string, outbox.Action) (outbox.Row, error){op.Replay, op.Skip, op.Dispatch} {
-		id := operator.Write(meshtest.Event("orders"))[0].Row.ID
+	op := operator.Operator{DB: watcher.Pool, Mesh: m}
+	for _, do := range []func(context.Context, string, operator.Action) (store.Row, error){op.Replay, op.Skip, op.Dispatch} {
+		id := watcher.Write(meshtest.Event("orders"))[0].Row.ID
 		app.AwaitStatus(id, outbox.StatusFailed)
-		check(do(ctx, id, outbox.Action{By: "op", Reason: "checked"}))
+		check(do(ctx, id, operator.Action{By: "op", Reason: "checked"}))
 	}
-	check(outbox.List(ctx, app.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, ""))
-	check(outbox.DefaultSchema.FailureSummary(ctx, op.DB, outbox.GroupFilter{}))
-	check(outbox.DefaultSchema.Backlog(ctx, op.DB))
+	check(operator.DefaultSchema.List(ctx, app.Pool, operator.Filter{Status: outbox.StatusFailed}, 0, ""))
+	check(operator.DefaultSchema.FailureSummary(ctx, op.DB, operator.GroupFilter{}))
+	check(operator.DefaultSchema.Backlog(ctx, op.DB))
 	check(saga.Operator{DB: op.DB, Schema: outbox.DefaultSchema}.Summary(ctx))
 	servers := []string{"--database-url", d.URL("watcher"), "--nats-url", server.URL()}
 	e := meshtest.Event("orders")
-	app.AwaitStatus(operator.Write(e)[0].Row.ID, outbox.StatusFailed)
+	app.AwaitStatus(watcher.Write(e)[0].Row.ID, outbox.StatusFailed)
 	if code, out, errs := runCommand(t, append(servers, "erase", e.AggregateType, e.AggregateID, "--yes", "--skip-unfinished")...); code != exitOK {
 		t.Errorf("erase: exit code %d: %s%s", code, out, errs)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -47,7 +48,7 @@ func TestTraceTellsOnlyWhatBecameOfItsID(t *testing.T) {
 	}
 
 	id := written[1].Row.ID
-	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}).Replace(t.Context(), id, outbox.Edit{Payload: []byte(`"fixed"`)}, outbox.Action{}); err != nil {
+	if _, err := meshtest.Replace(t.Context(), operator.Operator{DB: o.Pool, Mesh: o.NewMesh()}, id, operator.Edit{Payload: []byte(`"fixed"`)}, operator.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	awaitScreen(t, "trace --timeline "+id, id+" was handled everywhere", "handler carrier replaced", "handler carrier handled", "replaced by the edited copy")

@@ -20,6 +20,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/roles"
@@ -157,7 +158,7 @@ func (b *branch) outlastingDrops(run func(context.Context) error, log zerolog.Lo
 	return func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			err := run(ctx)
-			if !errors.As(err, new(*outbox.SchemaError)) && anydriver.SQLState(err) != pgerrcode.UndefinedTable {
+			if !errors.As(err, new(*store.SchemaError)) && anydriver.SQLState(err) != pgerrcode.UndefinedTable {
 				return err
 			}
 			b.awaitSchema(ctx, log)

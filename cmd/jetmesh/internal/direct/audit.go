@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -90,12 +91,12 @@ func auditedIfPossible(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e 
 }
 
 func isRefusal(err error) bool {
-	for _, refusal := range []error{topics.ErrNotSubscribed, topics.ErrPurged, mesh.ErrNoSubscription, meshtype.ErrInUse, outbox.ErrRelayWorks, upkeep.ErrNoOutbox, upkeep.ErrOutboxInUse} {
+	for _, refusal := range []error{topics.ErrNotSubscribed, topics.ErrPurged, mesh.ErrNoSubscription, meshtype.ErrInUse, operator.ErrRelayWorks, upkeep.ErrNoOutbox, upkeep.ErrOutboxInUse} {
 		if errors.Is(err, refusal) {
 			return true
 		}
 	}
-	return errors.As(err, new(*mesh.FieldError)) || errors.As(err, new(*mesh.ChangeError)) || errors.As(err, new(*outbox.AdoptionError)) || settings.IsUsageError(err)
+	return errors.As(err, new(*mesh.FieldError)) || errors.As(err, new(*mesh.ChangeError)) || errors.As(err, new(*operator.AdoptionError)) || settings.IsUsageError(err)
 }
 
 // shellActor names the user of a command in the audit log.

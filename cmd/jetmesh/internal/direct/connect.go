@@ -14,6 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -58,8 +59,8 @@ func toAPIError(err error) error {
 		return nil
 	case errors.Is(err, mesh.ErrNoSubscription), errors.Is(err, topics.ErrNotSubscribed):
 		return operate.NotFound(err.Error())
-	case errors.Is(err, meshtype.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.Is(err, outbox.ErrCopy),
-		errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
+	case errors.Is(err, meshtype.ErrInUse), errors.Is(err, operator.ErrRelayWorks), errors.Is(err, outbox.ErrCopy),
+		errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*operator.AdoptionError)):
 		return operate.Conflict(err.Error())
 	case errors.As(err, new(*mesh.FieldError)):
 		return settings.NewUsageError(err)
@@ -73,8 +74,8 @@ func toAPIError(err error) error {
 
 // withOperator connects to Postgres and NATS, and calls do with an operator for the outbox. It refuses a replaced
 // database, before do can ask or report anything about its outdated rows.
-func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
-	return withUncheckedOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, operator.Operator) error) error {
+	return withUncheckedOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 		if err := op.RefuseReplaced(ctx); err != nil {
 			return err
 		}
@@ -83,14 +84,14 @@ func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Cont
 }
 
 // withUncheckedOperator is like withOperator, but accepts a replaced database.
-func withUncheckedOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
+func withUncheckedOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, operator.Operator) error) error {
 	pool, err := s.Pool(cmd.Context(), 1)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
 	return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)})
+		return do(ctx, operator.Operator{DB: pool, Mesh: m, Schema: operator.Schema(s.Schema)})
 	})
 }
 
@@ -102,12 +103,12 @@ type extraDatabases struct {
 
 // open connects to the database in value, which is URL, URL#SCHEMA or #SCHEMA. An omitted part stays zero in the
 // result.
-func (all *extraDatabases) open(ctx context.Context, s *settings.Settings, flag, value string) (d outbox.Database) {
+func (all *extraDatabases) open(ctx context.Context, s *settings.Settings, flag, value string) (d operator.Database) {
 	other := *s
 	other.DatabaseURL = value
 	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
 		other.DatabaseURL = value[:i]
-		d.Schema = outbox.Schema(value[i+1:])
+		d.Schema = operator.Schema(value[i+1:])
 	}
 	if other.DatabaseURL == "" {
 		return d

@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -71,7 +72,7 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				case err != nil:
 					err = operate.Partial("partly erased, run the command again: " + err.Error())
 				}
-				op := outbox.Operator{DB: e.DB, Schema: e.Schema, Mesh: e.Mesh}
+				op := operator.Operator{DB: e.DB, Schema: operator.Schema(e.Schema), Mesh: e.Mesh}
 				if s.Admin.Output == "json" {
 					return cmp.Or(err, printErasureJSON(ctx, cmd.OutOrStdout(), op, report))
 				}
@@ -126,7 +127,7 @@ func nameAggregate(aggregateType, aggregateID, tenant string) string {
 
 // printErasureJSON prints a report with the outboxes that it leaves out. Its field otherOutboxes has only those with
 // events of the aggregate in NATS.
-func printErasureJSON(ctx context.Context, w io.Writer, op outbox.Operator, report admin.Erasure) error {
+func printErasureJSON(ctx context.Context, w io.Writer, op operator.Operator, report admin.Erasure) error {
 	result := struct {
 		admin.Erasure
 		NotCovered []string `json:"outboxesNotCovered,omitempty"`

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -84,7 +85,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 // migrateUp applies the missing migrations, and repairs an emptied meta table.
 func migrateUp(ctx context.Context, s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, source string) error {
 	err := outbox.Schema(s.Schema).Migrate(ctx, conn)
-	if errors.Is(err, outbox.ErrMetaEmpty) {
+	if errors.Is(err, operator.ErrMetaEmpty) {
 		return restoreMeta(s, cmd, conn, source, err)
 	}
 	return err
@@ -96,7 +97,7 @@ func restoreMeta(s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, sourc
 	schema := outbox.Schema(s.Schema)
 	if source == "" && s.NATSURL != "" {
 		err = withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
-			source, err = schema.LostSource(ctx, conn, m)
+			source, err = operator.Schema(schema).LostSource(ctx, conn, m)
 			return err
 		})
 	}
@@ -106,7 +107,7 @@ func restoreMeta(s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, sourc
 	case "new":
 		source = uuid.NewString()
 	}
-	err = schema.RestoreMeta(cmd.Context(), conn, source)
+	err = operator.Schema(schema).RestoreMeta(cmd.Context(), conn, source)
 	if errors.As(err, new(*mesh.FieldError)) {
 		return settings.NewUsageError(err)
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
-	"jetmesh/outbox"
 )
 
 // otherOutboxes returns the names of the outboxes that a command on one database leaves out.
-func otherOutboxes(ctx context.Context, op outbox.Operator) ([]string, error) {
+func otherOutboxes(ctx context.Context, op operator.Operator) ([]string, error) {
 	own, err := op.Schema.Sources(ctx, op.DB)
 	if err != nil {
 		return nil, err
@@ -21,7 +21,7 @@ func otherOutboxes(ctx context.Context, op outbox.Operator) ([]string, error) {
 }
 
 // nameOtherOutboxes tells of the outboxes that a command on one database has left out, and how to reach them.
-func nameOtherOutboxes(ctx context.Context, w io.Writer, op outbox.Operator, remedy string) {
+func nameOtherOutboxes(ctx context.Context, w io.Writer, op operator.Operator, remedy string) {
 	others, err := otherOutboxes(ctx, op)
 	if err != nil {
 		fmt.Fprintf(w, "This covers one outbox, and the mesh may have others. %s\n", remedy)

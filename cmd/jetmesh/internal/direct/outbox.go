@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 func newOutbox(s *settings.Settings) *cobra.Command {
@@ -36,7 +36,7 @@ SOURCE names further ids under which this outbox has sent events. jetmesh doctor
 			if done, err := adoptSagas(s, cmd, yes); done || err != nil {
 				return err
 			}
-			return withUncheckedOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withUncheckedOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 				adoption, err := op.Adoption(ctx, further...)
 				if err != nil {
 					return err
@@ -65,7 +65,7 @@ SOURCE names further ids under which this outbox has sent events. jetmesh doctor
 	return cmd
 }
 
-func adoptQuestion(a outbox.Adoption) string {
+func adoptQuestion(a operator.Adoption) string {
 	what := "read the outcomes of " + strings.Join(a.Takes, ", ") + " too, and purge their records and dead letters"
 	if a.Kept {
 		what = "continue as " + a.Source
@@ -81,7 +81,7 @@ Before services write, advance your own sequences past the ids that were lost. O
 handlers in other databases drop its event as a repeat. Before handlers start, repeat the erasures since the dump.
 `
 
-func printAdopted(w io.Writer, a outbox.Adoption) error {
+func printAdopted(w io.Writer, a operator.Adoption) error {
 	if a.Kept {
 		_, err := fmt.Fprintf(w, "the outbox continues as %s: start its relay\n%s", a.Source, lostEffects)
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
@@ -32,7 +33,7 @@ Give the clone its own NATS server or --prefix.`,
 					return err
 				}
 			}
-			done, err := outbox.Schema(s.Schema).Detach(cmd.Context(), pool)
+			done, err := operator.Schema(s.Schema).Detach(cmd.Context(), pool)
 			if err != nil {
 				return toAPIError(err)
 			}
@@ -55,7 +56,7 @@ func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, 
 	}
 	defer pool.Close()
 	schema := outbox.Schema(s.Schema)
-	if ids, err := schema.Sources(ctx, pool); err != nil || len(ids.Original) > 0 || !errors.Is(schema.RefuseCopy(ctx, pool), outbox.ErrCopy) {
+	if ids, err := operator.Schema(schema).Sources(ctx, pool); err != nil || len(ids.Original) > 0 || !errors.Is(schema.RefuseCopy(ctx, pool), outbox.ErrCopy) {
 		return false, nil // the normal adoption that follows reports any error
 	}
 	if !yes {
@@ -63,7 +64,7 @@ func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, 
 			return false, err
 		}
 	}
-	if _, err := schema.AdoptCopy(ctx, pool); err != nil {
+	if _, err := operator.Schema(schema).AdoptCopy(ctx, pool); err != nil {
 		return false, err
 	}
 	_, err = fmt.Fprint(cmd.OutOrStdout(), "this database has taken the place of its original: start its relays\n", lostEffects)

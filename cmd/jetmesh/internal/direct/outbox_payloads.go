@@ -11,14 +11,14 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/sharedpayload"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/outbox"
 )
 
 func newOutboxKeepPayloads(s *settings.Settings) *cobra.Command {
-	modes := map[sharedpayload.Mode]func(context.Context, *cobra.Command, outbox.Operator) error{
+	modes := map[sharedpayload.Mode]func(context.Context, *cobra.Command, operator.Operator) error{
 		sharedpayload.Once: keepPayloadsOnce, sharedpayload.PerCopy: keepPayloadsPerCopy,
 	}
 	return &cobra.Command{Use: "keep-payloads once|per-copy", Short: "Keep a published payload once, or in each subscriber's copy", Args: settings.CheckArgs(cobra.ExactArgs(1)),
@@ -37,7 +37,7 @@ It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. Run
 			if change == nil {
 				return settings.NewUsageError(fmt.Errorf("give once or per-copy, not %q", settings.Shorten(args[0])))
 			}
-			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 				if err := op.DB.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return op.Schema.ValidateMigrations(ctx, c.Conn()) }); err != nil {
 					return err
 				}
@@ -47,7 +47,7 @@ It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. Run
 		}}
 }
 
-func keepPayloadsOnce(ctx context.Context, cmd *cobra.Command, op outbox.Operator) error {
+func keepPayloadsOnce(ctx context.Context, cmd *cobra.Command, op operator.Operator) error {
 	db, out := readcommitted.DB{Pool: op.DB}, cmd.OutOrStdout()
 	ungranted, err := sharedpayload.Ungranted(ctx, db, op.Schema)
 	if err == nil {
@@ -64,7 +64,7 @@ func keepPayloadsOnce(ctx context.Context, cmd *cobra.Command, op outbox.Operato
 	return nil
 }
 
-func keepPayloadsPerCopy(ctx context.Context, cmd *cobra.Command, op outbox.Operator) error {
+func keepPayloadsPerCopy(ctx context.Context, cmd *cobra.Command, op operator.Operator) error {
 	const progressInterval = 10 * time.Second
 	var total int64
 	shown := time.Now()

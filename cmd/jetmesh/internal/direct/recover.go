@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/recovery"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/quantity"
@@ -23,14 +24,14 @@ import (
 type recoverCall struct {
 	s     *settings.Settings
 	cmd   *cobra.Command
-	op    outbox.Operator
+	op    operator.Operator
 	store storeRecovery
 	opts  recovery.Options
 
 	yes, dryRun, accept bool
 	patience            time.Duration
 
-	adoption outbox.Adoption
+	adoption operator.Adoption
 	plan     recovery.Report // as it was before the repair
 	report   recovery.Report
 	result   recoverResult
@@ -87,7 +88,7 @@ It exits with 6 if events still wait or something cannot be repaired, except in 
 			if since == "" && cmd.Flags().Changed("since") {
 				say(cmd.ErrOrStderr(), "Warning: --since is empty, and is ignored. Only the losses that NATS knows of are repaired.")
 			}
-			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 				c.op = op
 				return c.run(ctx)
 			})
@@ -249,7 +250,7 @@ func (c *recoverCall) adopt(ctx context.Context) error {
 		if c.adoption.Needed() {
 			return c.op.Adopt(ctx, c.adoption)
 		}
-		_, err := c.op.Schema.AdoptCopy(ctx, c.op.DB) // only a saga relay has run on the original
+		_, err := operator.Schema(c.op.Schema).AdoptCopy(ctx, c.op.DB) // only a saga relay has run on the original
 		return err
 	})
 	c.result.IsCopy = err != nil

@@ -14,10 +14,10 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // A storeRecovery is the part of `jetmesh recover` that repairs a lost NATS store.
@@ -49,7 +49,7 @@ func (st storeState) needsRepair() bool {
 }
 
 // inspect changes nothing, and needs no stream.
-func (r *storeRecovery) inspect(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (st storeState, err error) {
+func (r *storeRecovery) inspect(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op operator.Operator) (st storeState, err error) {
 	if err := r.streams.check(false); err != nil {
 		return st, err
 	}
@@ -119,7 +119,7 @@ func lacksSecrets(kind *backup.Kind, id, name string) string {
 
 // repair restores the pauses, creates the missing streams, restores the entries, and returns what is left. It prints only
 // warnings, on stderr. It is safe to interrupt and repeat. cmd needs the flag of [withReason].
-func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (storeState, error) {
+func (r *storeRecovery) repair(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op operator.Operator) (storeState, error) {
 	st, err := r.inspect(ctx, cmd, s, op)
 	if err != nil || !st.needsRepair() {
 		return st, err

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/text/quantity"
@@ -124,7 +125,7 @@ func (c *setupCall) migrate(ctx context.Context) error {
 	schema := outbox.Schema(c.s.Schema)
 	// The migration repairs or explains whatever makes these two fail.
 	before, _ := c.version(ctx)
-	unbuilt, _ := schema.MissingIndexes(ctx, c.conn)
+	unbuilt, _ := operator.Schema(schema).MissingIndexes(ctx, c.conn)
 	if before > 0 && before < version.Schema { // handlers that must stop first should not find the tables changed
 		if err := withMesh(c.s, c.cmd, refuseRunningHandlers); err != nil {
 			return err
@@ -209,7 +210,7 @@ func (c *setupCall) applyStreams(ctx context.Context, m *mesh.Mesh) error {
 
 // printNext says what to do now. That is only advice, so a failed look-up fails nothing.
 func (c *setupCall) printNext(ctx context.Context, m *mesh.Mesh) {
-	state, _ := outbox.Schema(c.s.Schema).State(ctx, c.conn)
+	state, _ := operator.Schema(c.s.Schema).State(ctx, c.conn)
 	fmt.Fprintln(c.out)
 	switch {
 	case c.hasLostStore(ctx, m):

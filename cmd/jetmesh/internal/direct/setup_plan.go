@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -47,7 +48,7 @@ func (c *setupCall) printPlan(ctx context.Context, m *mesh.Mesh) error {
 		if err := c.planOrder(ctx, m); err != nil {
 			return err
 		}
-		state, err := outbox.Schema(c.s.Schema).State(ctx, c.conn)
+		state, err := operator.Schema(c.s.Schema).State(ctx, c.conn)
 		if err != nil {
 			return err
 		}
@@ -102,7 +103,7 @@ func (c *setupCall) planTables(ctx context.Context) (needsStop bool, err error) 
 			}
 		}
 	}
-	unbuilt, err := schema.MissingIndexes(ctx, c.conn)
+	unbuilt, err := operator.Schema(schema).MissingIndexes(ctx, c.conn)
 	if len(unbuilt) > 0 {
 		say(c.out, "Tables:  would build %s.", strings.Join(unbuilt, ", "))
 	}

@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/engine/taps"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
@@ -360,7 +361,7 @@ In the code of a tap, keep the old name in mesh.Tap, and set Subscription.Name t
 Prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				op := outbox.Operator{Mesh: m, Schema: outbox.Schema(s.Schema)}
+				op := operator.Operator{Mesh: m, Schema: operator.Schema(s.Schema)}
 				if s.DatabaseURL != "" {
 					pool, err := s.Pool(ctx, 1)
 					if err != nil {

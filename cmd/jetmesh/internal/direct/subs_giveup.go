@@ -13,14 +13,14 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 func newSubsGiveUp(s *settings.Settings) *cobra.Command {
-	var u outbox.Unwanted
+	var u operator.Unwanted
 	var before operate.TimeFlag
 	var yes, dry bool
 	cmd := &cobra.Command{Use: "give-up SUBSCRIBER", Short: "Skip all that a subscriber has not handled, and show which types are still written", Args: settings.CheckArgs(cobra.ExactArgs(1)),
@@ -34,7 +34,7 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u.Consumer = args[0]
 			u.Before = before.Time
-			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 				types, err := op.WrittenTypes(ctx, u)
 				if err != nil {
 					return err
@@ -67,9 +67,9 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 						return err
 					}
 				}
-				var done outbox.GivenUp
+				var done operator.GivenUp
 				err = auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "giveUpConsumer", Target: u.Consumer}, func() (err error) {
-					done, err = op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
+					done, err = op.GiveUp(ctx, u, operator.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
 					return err
 				})
 				fmt.Fprintf(cmd.OutOrStdout(), "%s skipped, %d of them only in Postgres; %s cancelled\n",
@@ -90,7 +90,7 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 }
 
 // subscribedTypes returns the published types from which giving up would unsubscribe the consumer.
-func subscribedTypes(ctx context.Context, op outbox.Operator, u outbox.Unwanted) ([]string, error) {
+func subscribedTypes(ctx context.Context, op operator.Operator, u operator.Unwanted) ([]string, error) {
 	types, err := topics.Operator{Mesh: op.Mesh}.TypesOf(ctx, u.Consumer)
 	if !u.Before.IsZero() || errors.As(err, new(*mesh.FieldError)) { // an invalid consumer name cannot have subscriptions
 		return nil, nil

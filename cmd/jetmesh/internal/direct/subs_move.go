@@ -14,14 +14,14 @@ import (
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 func newSubsMove(s *settings.Settings) *cobra.Command {
 	var mv mesh.Move
-	var opts outbox.MoveOptions
+	var opts operator.MoveOptions
 	var inbox, toInbox string
 	var outboxes []string
 	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give subscribers to other handlers: rename, split, merge, or move to another service",
@@ -51,7 +51,7 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 			if cmd.Flags().Changed("subscribers") && len(mv.Consumers) == 0 {
 				return settings.NewUsageError(errors.New("--subscribers is empty: name some, or leave it out to move all"))
 			}
-			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 				var dbs extraDatabases
 				defer dbs.close()
 				opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox)
@@ -62,7 +62,7 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 				if dbs.err != nil {
 					return dbs.err
 				}
-				var done outbox.Moved
+				var done operator.Moved
 				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "moveSubscription", Target: mv.From, TargetName: mv.From + " to " + mv.To}, func() (err error) {
 					done, err = op.Move(ctx, mv, opts)
 					return err

@@ -15,12 +15,12 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/text/quantity"
-	"jetmesh/outbox"
 )
 
 func newSubsResend(s *settings.Settings) *cobra.Command {
-	opts := outbox.RefillOptions{CountIgnored: true}
+	opts := operator.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
 	var owner bool
 	cmd := &cobra.Command{Use: "resend NAME --subscriber S --from TIME [--to TIME]", Short: "Send a subscriber's events again from the outbox, to a tap or to its handlers", Args: settings.CheckArgs(cobra.ExactArgs(1)),
@@ -54,7 +54,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 			if inbox != "" && !opts.ForgetNotes {
 				return settings.NewUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
 			}
-			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op operator.Operator) error {
 				if sub, err := engine.Of(op.Mesh).Registry.Subscription(ctx, args[0]); err == nil && slices.Contains(sub.Consumers, consumer) && !owner {
 					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
 				}
@@ -64,13 +64,13 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				if dbs.err != nil {
 					return dbs.err
 				}
-				var done outbox.Refilled
+				var done operator.Refilled
 				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))
 				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "refillSubscription", Target: args[0], TargetName: what}, func() (err error) {
 					done, err = op.Refill(ctx, args[0], consumer, since, until, opts)
 					return err
 				})
-				if err == nil || done != (outbox.Refilled{}) {
+				if err == nil || done != (operator.Refilled{}) {
 					printRefilled(cmd.OutOrStdout(), args[0], done, opts)
 					printRefillWarnings(cmd.ErrOrStderr(), args[0], consumer, done)
 				}
@@ -107,7 +107,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 	return cmd
 }
 
-func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.RefillOptions) {
+func printRefilled(w io.Writer, name string, done operator.Refilled, opts operator.RefillOptions) {
 	fmt.Fprintf(w, "%s sent to %s, %d were already there, %d no longer have a payload\n", quantity.Of(done.Published, "event"), name, done.Duplicate, done.Missing)
 	switch {
 	case done.Forgotten > 0:
@@ -119,7 +119,7 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 	}
 }
 
-func printRefillWarnings(w io.Writer, name, consumer string, done outbox.Refilled) {
+func printRefillWarnings(w io.Writer, name, consumer string, done operator.Refilled) {
 	if done.Purged > 0 {
 		fmt.Fprintf(w, "warning: %s past --retention;\n"+
 			"  `jetmesh topics rebuild %s --from TIME` delivers them from the log. It repeats all later events too,\n"+

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/published"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -58,7 +59,7 @@ func countRows(ctx context.Context, s *settings.Settings, m *mesh.Mesh, runs []r
 	schema := outbox.Schema(s.Schema)
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	own, err := schema.Sources(ctx, db)
+	own, err := operator.Schema(schema).Sources(ctx, db)
 	if err != nil {
 		return nil
 	}
@@ -67,7 +68,7 @@ func countRows(ctx context.Context, s *settings.Settings, m *mesh.Mesh, runs []r
 		return nil
 	}
 	q := subview.CountQuery(runs)
-	counts, err := schema.CountStates(ctx, db, q)
+	counts, err := operator.Schema(schema).CountStates(ctx, db, q)
 	if err != nil {
 		return nil
 	}

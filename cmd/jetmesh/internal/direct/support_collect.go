@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -110,7 +111,7 @@ func (c *supportCollector) failedEvents(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close(ctx)
-	page, err := outbox.Schema(c.Schema).Find(ctx, conn, outbox.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, maxSupportErrors, "")
+	page, err := operator.Schema(c.Schema).Find(ctx, conn, operator.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, maxSupportErrors, "")
 	for _, r := range page.Items {
 		c.addError(lastError{"event", r.UpdatedAt, r.ID, r.Consumer, r.Type, r.ErrorCode, r.ErrorMessage})
 	}

@@ -17,6 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/topics"
 	"jetmesh/internal/text/spelling"
 	"jetmesh/outbox"
@@ -42,9 +43,9 @@ If the change may purge events at once, the command asks for confirmation.`,
 			if everywhere {
 				return retainEverywhere(s, cmd, c, eventType, retention)
 			}
-			return withOperator(s, cmd, func(ctx context.Context, own outbox.Operator) error {
-				op := topics.Operator{Mesh: own.Mesh, DB: own.DB, Schema: own.Schema}
-				ids, err := outbox.Schema(s.Schema).Sources(ctx, own.DB)
+			return withOperator(s, cmd, func(ctx context.Context, own operator.Operator) error {
+				op := topics.Operator{Mesh: own.Mesh, DB: own.DB, Schema: outbox.Schema(own.Schema)}
+				ids, err := operator.Schema(s.Schema).Sources(ctx, own.DB)
 				if err != nil {
 					return err
 				}

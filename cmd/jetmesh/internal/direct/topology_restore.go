@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/operator/backup"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -28,8 +29,8 @@ func (f *restoreFlags) add(cmd *cobra.Command) {
 }
 
 // open returns the copy of tokens, rules and endpoints in the operator's database.
-func (f *restoreFlags) open(cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (*backup.Backup, error) {
-	copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: op.DB}, Schema: op.Schema, Mesh: op.Mesh, Key: f.key, Logger: s.Logger(cmd.ErrOrStderr())})
+func (f *restoreFlags) open(cmd *cobra.Command, s *settings.Settings, op operator.Operator) (*backup.Backup, error) {
+	copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: op.DB}, Schema: outbox.Schema(op.Schema), Mesh: op.Mesh, Key: f.key, Logger: s.Logger(cmd.ErrOrStderr())})
 	if err != nil {
 		return nil, s.Explain(err)
 	}
@@ -37,7 +38,7 @@ func (f *restoreFlags) open(cmd *cobra.Command, s *settings.Settings, op outbox.
 }
 
 // restore brings back what NATS has lost.
-func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, report func(backup.Restored)) error {
+func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op operator.Operator, report func(backup.Restored)) error {
 	copies, err := f.open(cmd, s, op)
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *setti
 
 // restoreWithPauses is restore for a command that does not know the streams' sizes, and so must not create the pauses'
 // bucket.
-func (f *restoreFlags) restoreWithPauses(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, report func(backup.Restored)) ([]backup.Pause, error) {
+func (f *restoreFlags) restoreWithPauses(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op operator.Operator, report func(backup.Restored)) ([]backup.Pause, error) {
 	entries := func() error { return f.restore(ctx, cmd, s, op, report) }
 	copies, err := f.open(cmd, s, op)
 	if err != nil {
@@ -82,7 +83,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 			}
 			defer pool.Close()
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				op := outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)}
+				op := operator.Operator{DB: pool, Mesh: m, Schema: operator.Schema(s.Schema)}
 				if err := op.RefuseReplaced(ctx); err != nil {
 					return toAPIError(err)
 				}

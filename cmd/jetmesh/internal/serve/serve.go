@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -144,7 +145,7 @@ func checkDatabaseCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.
 	defer cancel()
 	switch schema := outbox.Schema(s.Schema); {
 	case adopt:
-		adopted, err := schema.AdoptCopy(ctx, pool)
+		adopted, err := operator.Schema(schema).AdoptCopy(ctx, pool)
 		if adopted {
 			log.Warn().Msg("this database is a copy, its outbox takes a new source id; if the original is gone, run `jetmesh outbox adopt`")
 		}

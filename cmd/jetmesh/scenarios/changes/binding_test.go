@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
-	"jetmesh/outbox"
+	"jetmesh/internal/operator"
 )
 
 func TestChangeOfTheDatabaseUnderOneName(t *testing.T) {
@@ -20,7 +20,7 @@ func TestChangeOfTheDatabaseUnderOneName(t *testing.T) {
 	c.Deploy("first", clitest.ServiceCode{Name: "mail", Consumers: "mail", Inbox: c.Inbox()})
 	c.Traffic("mail")
 	c.Works("first")
-	c.Deploy("copied", clitest.ServiceCode{Name: "mail", Consumers: "mail", Inbox: outbox.Database{DB: other, Schema: "mesh"}})
+	c.Deploy("copied", clitest.ServiceCode{Name: "mail", Consumers: "mail", Inbox: operator.Database{DB: other, Schema: "mesh"}})
 	meshtest.Await(t, "doctor to name the command", func() bool {
 		_, out, _ := clitest.RunCommand(t, c.AsOperator([]string{"doctor", "--timeout", "60s"})...)
 		return strings.Contains(strings.Join(strings.Fields(out), " "), "jetmesh subs move mail mail")

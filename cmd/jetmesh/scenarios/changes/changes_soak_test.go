@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -57,14 +58,14 @@ func TestSoakChangeIsInterruptedAtEachWrite(t *testing.T) {
 			c.Traffic("orders", "bills", "mail")
 			c.Failing("orders")
 			replayed := c.Failing("bills")
-			_, err := outbox.Operator{DB: c.Pool, Mesh: c.Admin}.Replay(t.Context(), replayed, outbox.Action{})
+			_, err := operator.Operator{DB: c.Pool, Mesh: c.Admin}.Replay(t.Context(), replayed, operator.Action{})
 			c.Check(err)
 			c.AwaitStatus(replayed, outbox.StatusFailed)
 			c.Works("shop")
 			cuts := map[string]bool{}
 			for finished := false; !finished; {
 				previous, cut := "", false
-				finished = moveUntil(c, mv, outbox.MoveOptions{NoInbox: true}, func(p []byte) bool {
+				finished = moveUntil(c, mv, operator.MoveOptions{NoInbox: true}, func(p []byte) bool {
 					if subject := string(write.Find(p)); !cut && subject != "" && !strings.HasSuffix(subject, "change.lock") {
 						step := previous + subject
 						previous = subject

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -57,7 +58,7 @@ func TestChangeAFieldIsRenamed(t *testing.T) {
 	c.Works("new")
 	stop()
 	c.ExpectEffect(c.Write(other)[0].Row.ID)
-	_, err := outbox.Operator{DB: c.Pool, Mesh: c.Admin}.Replay(t.Context(), early, outbox.Action{})
+	_, err := operator.Operator{DB: c.Pool, Mesh: c.Admin}.Replay(t.Context(), early, operator.Action{})
 	c.Check(err)
 	c.EachOnce()
 	if got := fmt.Sprint(c.Order["mailO-1"]); got != "[7 7]" {

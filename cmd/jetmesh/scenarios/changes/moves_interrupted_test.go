@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/engine/meshtype"
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // A cutConn closes in place of the first write that cut selects. To NATS that is a killed program.
@@ -38,14 +38,14 @@ func (c cutConn) Write(p []byte) (int, error) {
 }
 
 // moveUntil runs a move until its connection is cut, and removes the lock that would run out after 15 s.
-func moveUntil(c *clitest.ChangingMesh, mv mesh.Move, opts outbox.MoveOptions, cut func([]byte) bool) (finished bool) {
+func moveUntil(c *clitest.ChangingMesh, mv mesh.Move, opts operator.MoveOptions, cut func([]byte) bool) (finished bool) {
 	c.T.Helper()
 	nc, err := mesh.Connect(c.Roles.URL(mesh.RoleAdmin), nats.NoReconnect(), nats.SetCustomDialer(cutConn{cut: cut}))
 	c.Check(err)
 	defer nc.Close()
 	m, err := mesh.New(nc, mesh.Config{Logger: c.Log})
 	c.Check(err)
-	_, moving := outbox.Operator{DB: c.Pool, Mesh: m}.Move(c.T.Context(), mv, opts)
+	_, moving := operator.Operator{DB: c.Pool, Mesh: m}.Move(c.T.Context(), mv, opts)
 	if nc.Flush() == nil {
 		c.Check(moving)
 	}
@@ -61,10 +61,10 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	c.Traffic("mail")
 	bad := c.Failing("mail")
 	c.Works("old")
-	theirs := outbox.Database{DB: c.Pool, Schema: "events"}
+	theirs := operator.Database{DB: c.Pool, Schema: "events"}
 	interruptAt := func(subject string) {
 		t.Helper()
-		if moveUntil(c, mesh.Move{From: "mail", To: "mailer"}, outbox.MoveOptions{ToInbox: theirs}, func(p []byte) bool { return bytes.Contains(p, []byte("PUB "+subject)) }) {
+		if moveUntil(c, mesh.Move{From: "mail", To: "mailer"}, operator.MoveOptions{ToInbox: theirs}, func(p []byte) bool { return bytes.Contains(p, []byte("PUB "+subject)) }) {
 			t.Fatalf("the move has sent nothing to %s", subject)
 		}
 	}
@@ -82,7 +82,7 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	c.Works("old")
 
 	interruptAt("$JS.API.CONSUMER.DELETE.MESH_EVENTS.own_mailer")
-	refused(outbox.Operator{DB: c.Pool, Mesh: c.Admin}.Skip(t.Context(), bad, outbox.Action{}))
+	refused(operator.Operator{DB: c.Pool, Mesh: c.Admin}.Skip(t.Context(), bad, operator.Action{}))
 	var unpublishable string // the relay parks it, and goes on
 	c.Check(c.Pool.QueryRow(t.Context(), `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'mail', 'a..b', 'order', 'O-1', '{}', 'application/json', 't') returning id::text`).Scan(&unpublishable))

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -70,7 +71,7 @@ func TestChangeACloneForTests(t *testing.T) {
 			if clone.Count(outbox.StatusSkipped) == 0 || clone.Count(outbox.StatusPending) != 0 {
 				t.Error("the clone still has waiting events")
 			}
-			if page, err := outbox.ListScheduled(t.Context(), clone.Pool, outbox.ScheduledFilter{}, 0, ""); err != nil || len(page.Items) > 0 {
+			if page, err := operator.DefaultSchema.ListScheduled(t.Context(), clone.Pool, operator.ScheduledFilter{}, 0, ""); err != nil || len(page.Items) > 0 {
 				t.Errorf("the clone has %d scheduled events: %v", len(page.Items), err)
 			}
 			c.StartRelay(clone, "") // on production's NATS, by mistake: it must not take production's outcomes
@@ -231,7 +232,7 @@ func TestChangeToAnotherSchema(t *testing.T) {
 	c.TrafficIn("events", "mail")
 	c.Works("old")
 	c.Jetmesh(exitOK, "mail2 now owns mail", "subs", "move", "mail", "mail2", "--to-inbox-url", "#events", "--outbox-url", "#events")
-	c.Deploy("new", clitest.ServiceCode{Name: "mail2", Consumers: "mail", Inbox: outbox.Database{DB: c.Pool, Schema: "events"}})
+	c.Deploy("new", clitest.ServiceCode{Name: "mail2", Consumers: "mail", Inbox: operator.Database{DB: c.Pool, Schema: "events"}})
 	stopOldWriter()
 	c.Works("new")
 	c.EachOnce()

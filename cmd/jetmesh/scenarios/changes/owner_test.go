@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -71,7 +72,7 @@ func TestChangeRenameOfAnOrderedOwner(t *testing.T) {
 
 func TestChangeSplit(t *testing.T) {
 	c := clitest.NewChangingMesh(t)
-	op := outbox.Operator{DB: c.Pool, Mesh: c.Admin}
+	op := operator.Operator{DB: c.Pool, Mesh: c.Admin}
 	c.Deploy("old", clitest.ServiceCode{Name: "shop", Consumers: "orders,bills", Before: func(d mesh.Delivery[clitest.Numbered]) error {
 		switch d.AggregateID {
 		case "dead":
@@ -86,7 +87,7 @@ func TestChangeSplit(t *testing.T) {
 	c.WriteOne("bills", "order.created", "later")
 	c.AwaitStatus(c.WriteOne("bills", "order.created", "dead"), outbox.StatusFailed)
 	replayed := c.Failing("bills")
-	_, err := op.Replay(t.Context(), replayed, outbox.Action{})
+	_, err := op.Replay(t.Context(), replayed, operator.Action{})
 	c.Check(err)
 	c.AwaitStatus(replayed, outbox.StatusFailed)
 	c.Works("old")
@@ -96,7 +97,7 @@ func TestChangeSplit(t *testing.T) {
 	c.Deploy("new shop", clitest.ServiceCode{Name: "shop", Consumers: "orders"})
 	c.Deploy("billing", clitest.ServiceCode{Name: "billing", Consumers: "bills"})
 	c.Works("billing")
-	if done, err := op.ReplayDead(t.Context(), 1, outbox.Action{}); err != nil || done.Subscription != "billing" {
+	if done, err := op.ReplayDead(t.Context(), 1, operator.Action{}); err != nil || done.Subscription != "billing" {
 		t.Errorf("the dead letter went to %q: %v", done.Subscription, err)
 	}
 	c.EachOnce()
@@ -136,7 +137,7 @@ func TestChangeMerge(t *testing.T) {
 func TestChangeMoveToAServiceWithAnotherDatabase(t *testing.T) {
 	c := clitest.NewChangingMesh(t)
 	other := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	theirs, url := outbox.Database{DB: other.Pool, Schema: "mesh"}, other.Pool.Config().ConnString()
+	theirs, url := operator.Database{DB: other.Pool, Schema: "mesh"}, other.Pool.Config().ConnString()
 	c.StartRelay(other, "")
 	c.Deploy("old", clitest.ServiceCode{Name: "mail", Consumers: "mail", Inbox: c.Inbox()})
 	c.Traffic("mail")

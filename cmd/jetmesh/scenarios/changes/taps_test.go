@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -52,7 +53,7 @@ func TestTapThatAddsATypeGetsItsPastFromEachOutbox(t *testing.T) {
 	other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), c.Roles.Connect(mesh.RoleAdmin))
 	stop := searchTap(c)
 	c.StartRelay(other, "")
-	theirs, err := c.WriteTo(outbox.Database{DB: other.Pool, Schema: "mesh"}, "mail", "order.paid", "1")
+	theirs, err := c.WriteTo(operator.Database{DB: other.Pool, Schema: "mesh"}, "mail", "order.paid", "1")
 	c.Check(err)
 	other.AwaitStatus(theirs, outbox.StatusDispatched)
 	ours := c.AwaitStatus(c.WriteOne("mail", "order.paid", "2"), outbox.StatusDispatched).ID

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/lab/testkit/clitest"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -22,7 +23,7 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	nats := meshtest.StartRoles(t)
 	early := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: nats}
 	late := &deployment{t: t, db: clitest.NewSecuredDatabase(t), nats: nats}
-	operator := clitest.Must(mesh.New(nats.Connect(mesh.RoleAdmin), mesh.Config{}))(t)
+	op := clitest.Must(mesh.New(nats.Connect(mesh.RoleAdmin), mesh.Config{}))(t)
 	early.install(last)
 	late.install(last)
 	earlyRelay, earlyService := early.startRelay(last), early.startService(last)
@@ -44,7 +45,7 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	early.awaitMore("handled")
 	newer := late.startService(this, "QUIET=yes", "CONSUMERS=stock")
 	meshtest.Await(t, "a handler of this release to be listed", func() bool {
-		processes := clitest.Must(upkeep.Processes(t.Context(), operator))(t)
+		processes := clitest.Must(upkeep.Processes(t.Context(), op))(t)
 		return slices.ContainsFunc(processes, func(p roster.Process) bool { return p.StoreVersion == roster.StoreVersion })
 	})
 	early.operate(this, exitFailure, "still runs the handlers of jetmesh-commands, orders, stock", "topology", "apply")
@@ -77,8 +78,8 @@ func testUpgradeOfATeamThatComesLate(t *testing.T, last, this release) {
 	earlyRelay, earlyService = early.startRelay(this), early.startService(last)
 	early.awaitMore("handled")
 	early.stop(earlyService)
-	outcomes := operator.Names.OutcomesDurable(clitest.Must(outbox.DefaultSchema.State(t.Context(), early.db.Pool))(t).Source)
-	durable := clitest.Must(operator.JetStream().Consumer(t.Context(), operator.Names.OutcomesStream(), outcomes))(t)
+	outcomes := op.Names.OutcomesDurable(clitest.Must(operator.DefaultSchema.State(t.Context(), early.db.Pool))(t).Source)
+	durable := clitest.Must(op.JetStream().Consumer(t.Context(), op.Names.OutcomesStream(), outcomes))(t)
 	if stored := durable.CachedInfo().Config.Metadata["mesh.database"]; !strings.Contains(stored, `"repairs":true`) {
 		t.Errorf("the late team's `jetmesh recover` would leave this outbox out: %s", stored)
 	}

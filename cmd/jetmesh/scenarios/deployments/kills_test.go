@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/lab/testkit/tier"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -135,7 +136,7 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	operator := outbox.Operator{DB: pool, Mesh: m}
+	op := operator.Operator{DB: pool, Mesh: m}
 
 	broken, lines := service()
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
@@ -150,7 +151,7 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 	if err := broken.Wait(); err != nil {
 		t.Fatalf("the service ended by %v", err)
 	}
-	row, err = operator.Replay(t.Context(), id, outbox.Action{By: "ada", Reason: "the ledger is back"})
+	row, err = op.Replay(t.Context(), id, operator.Action{By: "ada", Reason: "the ledger is back"})
 	waits := row.Status == outbox.StatusPending || row.Status == outbox.StatusDispatching // the relay may send it before Replay reads the row
 	if err != nil || !waits || row.RetryCount != 1 || row.Generation != 1 {
 		t.Fatalf("want a waiting row with 1 retry in generation 1, got %+v, %v", row, err)

@@ -27,6 +27,8 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -69,9 +71,9 @@ func (l *linkedMesh) wantSameLink() {
 }
 
 // await fails as soon as the link is closed.
-func (l *linkedMesh) await(id, status string) outbox.Row {
+func (l *linkedMesh) await(id, status string) store.Row {
 	l.t.Helper()
-	var row outbox.Row
+	var row store.Row
 	meshtest.Await(l.t, "the event to be "+status, func() bool {
 		row, _ = l.Row(id)
 		l.wantSameLink()
@@ -190,13 +192,13 @@ func TestEventTooLargeForALeafNodeFails(t *testing.T) {
 			stop()
 
 			l.handle(l.hub, sub)
-			operator := outbox.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
-			letters, _, err := engine.Of(operator.Mesh).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
+			op := operator.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
+			letters, _, err := engine.Of(op.Mesh).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 10, "")
 			if err != nil || len(letters) != 2 {
 				t.Fatalf("got %d dead letters and %v, want 2", len(letters), err)
 			}
 			letter := letters[slices.IndexFunc(letters, func(d meshtype.DeadLetter) bool { return d.Event.ID == last })]
-			must(operator.ReplayDead(t.Context(), letter.Seq, outbox.Action{By: "ann", Reason: "moved to the hub"}))(t)
+			must(op.ReplayDead(t.Context(), letter.Seq, operator.Action{By: "ann", Reason: "moved to the hub"}))(t)
 			l.await(last, outbox.StatusDispatched)
 			if l.handledBytes(last) != 2<<20 || l.handledBytes(large) != 0 {
 				t.Errorf("the handler got %d bytes of the replayed event and %d of the other, want all and none", l.handledBytes(last), l.handledBytes(large))
@@ -258,12 +260,12 @@ func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
 	})
 
 	// A replay at the hub puts the whole event into the endpoint's queue.
-	operator := outbox.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
+	op := operator.Operator{DB: l.Pool, Mesh: l.hub.mesh(t, mesh.RoleAdmin, mesh.Config{})}
 	first, _, err := engine.Of(admin).DeadLetters.DeadLetters(t.Context(), meshtype.DeadFilter{}, 1, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(operator.ReplayDead(t.Context(), first[0].Seq, outbox.Action{By: "ann", Reason: "another try"}))(t)
+	must(op.ReplayDead(t.Context(), first[0].Seq, operator.Action{By: "ann", Reason: "another try"}))(t)
 	send(950 << 10)
 	meshtest.Await(t, "a new dead letter, and a request for the next event", func() bool {
 		l.wantSameLink()

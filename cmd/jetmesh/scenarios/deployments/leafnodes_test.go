@@ -30,6 +30,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/webhooks/endpoints"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -305,8 +306,8 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 		env.AwaitStatus(id, outbox.StatusFailed)
 	}
 	mended.Store(true)
-	operator := outbox.Operator{DB: env.Pool, Mesh: admin}
-	for _, replayed := range operator.ReplayMany(t.Context(), []outbox.Target{{ID: ids[0], Generation: outbox.AnyGeneration}, {ID: ids[1], Generation: outbox.AnyGeneration}}, outbox.Action{By: "ann", Reason: "mended"}) {
+	op := operator.Operator{DB: env.Pool, Mesh: admin}
+	for _, replayed := range op.ReplayMany(t.Context(), []operator.Target{{ID: ids[0], Generation: operator.AnyGeneration}, {ID: ids[1], Generation: operator.AnyGeneration}}, operator.Action{By: "ann", Reason: "mended"}) {
 		if replayed.Err != nil {
 			t.Fatal(replayed.Err)
 		}

@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -191,7 +192,7 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 	stopBridge()
 	stopRelay()
 	outcomes := func(m *mesh.Mesh) jetstream.ConsumerConfig {
-		name := m.Names.OutcomesDurable(must(outbox.DefaultSchema.Sources(t.Context(), env.Pool))(t).Source)
+		name := m.Names.OutcomesDurable(must(operator.DefaultSchema.Sources(t.Context(), env.Pool))(t).Source)
 		return must(m.JetStream().Consumer(t.Context(), "MESH_OUTCOMES", name))(t).CachedInfo().Config
 	}
 	const unsure = `"unsure":{"mail":1}` // as after a failover of Postgres

@@ -11,4 +11,6 @@ import (
 
 func setOrder(s *mesh.Subscription, ordered bool) { s.Unordered = !ordered }
 
-func waitStarted(ctx context.Context, m *mesh.Mesh) error { return service.HandlersOf(m).WaitStarted(ctx) }
+func waitStarted(ctx context.Context, m *mesh.Mesh) error {
+	return service.HandlersOf(m).WaitStarted(ctx)
+}

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine"
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -97,7 +98,7 @@ func (c *ChangingMesh) AsOperator(args []string) []string {
 }
 
 // WriteTo commits the next event. Without an aggregate it takes one of three.
-func (c *ChangingMesh) WriteTo(d outbox.Database, consumer, eventType, aggregate string) (id string, err error) {
+func (c *ChangingMesh) WriteTo(d operator.Database, consumer, eventType, aggregate string) (id string, err error) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	n, ctx := len(c.Written), context.Background()
@@ -105,7 +106,7 @@ func (c *ChangingMesh) WriteTo(d outbox.Database, consumer, eventType, aggregate
 		aggregate = fmt.Sprint(n % 3)
 	}
 	err = pgx.BeginFunc(ctx, d.DB, func(tx pgx.Tx) error {
-		w, err := outbox.New(nil).WithSchema(d.Schema).Write(ctx, tx, mesh.Event{Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: aggregate, Payload: fmt.Appendf(nil, `{"n":%d}`, n)})
+		w, err := outbox.New(nil).WithSchema(outbox.Schema(d.Schema)).Write(ctx, tx, mesh.Event{Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: aggregate, Payload: fmt.Appendf(nil, `{"n":%d}`, n)})
 		if err == nil {
 			id = w[0].Row.ID
 		}
@@ -116,10 +117,10 @@ func (c *ChangingMesh) WriteTo(d outbox.Database, consumer, eventType, aggregate
 }
 
 // own is a pool of the writers, who must not wait for the connections of handlers.
-func (c *ChangingMesh) own(schema outbox.Schema) outbox.Database {
+func (c *ChangingMesh) own(schema outbox.Schema) operator.Database {
 	pool, err := pgxpool.New(c.T.Context(), c.Pool.Config().ConnString())
 	c.Check(err)
-	return outbox.Database{DB: pool, Schema: schema}
+	return operator.Database{DB: pool, Schema: operator.Schema(schema)}
 }
 
 func (c *ChangingMesh) WriteOne(consumer, eventType, aggregate string) string {
@@ -171,16 +172,18 @@ func (c *ChangingMesh) Effect(process string, d mesh.Delivery[Numbered]) error {
 // A ServiceCode is one version of a service.
 type ServiceCode struct {
 	Name      string
-	Consumers string          // joined by commas
-	Types     []string        // beside order.created
-	Inbox     outbox.Database // without one no Once hides a second delivery
+	Consumers string            // joined by commas
+	Types     []string          // beside order.created
+	Inbox     operator.Database // without one no Once hides a second delivery
 	Ordered   bool
 	AckWait   time.Duration
 	Payloads  mesh.Payloads
 	Before    func(mesh.Delivery[Numbered]) error
 }
 
-func (c *ChangingMesh) Inbox() outbox.Database { return outbox.Database{DB: c.Pool, Schema: "mesh"} }
+func (c *ChangingMesh) Inbox() operator.Database {
+	return operator.Database{DB: c.Pool, Schema: "mesh"}
+}
 
 func (c *ChangingMesh) Subscriptions(process string, code ServiceCode) (subs []mesh.Subscription) {
 	handle := func(_ context.Context, d mesh.Delivery[Numbered]) error {
@@ -196,7 +199,7 @@ func (c *ChangingMesh) Subscriptions(process string, code ServiceCode) (subs []m
 			route := mesh.Route[Numbered]{Consumer: consumer, Type: eventType}
 			s := mesh.Handle(route, handle)
 			if code.Inbox.DB != nil {
-				s = outbox.Handle(outbox.New(code.Inbox.DB).WithSchema(code.Inbox.Schema), route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Numbered]) error { return handle(ctx, d) })
+				s = outbox.Handle(outbox.New(code.Inbox.DB).WithSchema(outbox.Schema(code.Inbox.Schema)), route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Numbered]) error { return handle(ctx, d) })
 			}
 			s.Name = code.Name
 			s.Unordered = !code.Ordered

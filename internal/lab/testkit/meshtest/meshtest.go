@@ -22,6 +22,8 @@ import (
 	"jetmesh/internal/lab/testkit/logtest"
 	"jetmesh/internal/lab/testkit/natstest"
 	"jetmesh/internal/lab/testkit/pgtest"
+	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -179,9 +181,9 @@ func (e *Env) Write(events ...mesh.Event) []outbox.Written {
 }
 
 // Row reads an event's row and its attempts.
-func (e *Env) Row(id string) (outbox.Row, []outbox.Attempt) {
+func (e *Env) Row(id string) (store.Row, []operator.Attempt) {
 	e.tb.Helper()
-	row, attempts, err := outbox.Get(e.Context(), e.Pool, id)
+	row, attempts, err := operator.DefaultSchema.Get(e.Context(), e.Pool, id)
 	if err != nil {
 		e.tb.Fatal(err)
 	}
@@ -189,9 +191,9 @@ func (e *Env) Row(id string) (outbox.Row, []outbox.Attempt) {
 }
 
 // AwaitStatus waits until an event has the given status, and returns its row.
-func (e *Env) AwaitStatus(id, status string) outbox.Row {
+func (e *Env) AwaitStatus(id, status string) store.Row {
 	e.tb.Helper()
-	var row outbox.Row
+	var row store.Row
 	Await(e.tb, fmt.Sprintf("event %s to be %s", id, status), func() bool {
 		row, _ = e.Row(id)
 		return row.Status == status
@@ -245,4 +247,10 @@ func Await(tb testing.TB, what string, holds func() bool) {
 // Event returns a valid event for a consumer, without an idempotency key.
 func Event(consumer string) mesh.Event {
 	return mesh.Event{Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{"total":12}`)}
+}
+
+// Replace is [operator.Operator.Replace], with a client for the operator's own outbox.
+func Replace(ctx context.Context, op operator.Operator, id string, edit operator.Edit, a operator.Action) (store.Row, error) {
+	box := outbox.New(op.DB).WithSchema(outbox.Schema(op.Schema))
+	return op.Replace(ctx, box.Core(), id, edit, a)
 }

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"jetmesh/internal/operator"
 	"jetmesh/internal/retry"
-	"jetmesh/outbox"
 )
 
 // A variant is one of the runs that a case compares, with the name of its figure.
@@ -152,7 +152,7 @@ func (b *bench) timeReplay(ctx context.Context, r *run, blocked *group) error {
 	}
 	blocked.fails.Store(false)
 	began := time.Now()
-	if _, err := (outbox.Operator{DB: r.Pool, Mesh: m}).Replay(ctx, id, outbox.Action{}); err != nil {
+	if _, err := (operator.Operator{DB: r.Pool, Mesh: m}).Replay(ctx, id, operator.Action{}); err != nil {
 		return err
 	}
 	if err := blocked.await(ctx, 2); err != nil {
