@@ -45,7 +45,7 @@ func (t *Token) State(now time.Time) string {
 // A Tenant limits a token to one customer's webhook endpoints and their deliveries. A tenant's token has no
 // permissions.
 type Tenant struct {
-	Name      string   `json:"name"`      // see [jetmesh/internal/webhooks/endpoints.Endpoint].Tenant
+	Name      string   `json:"name"`      // the value of the header "tenant"
 	Consumers []string `json:"consumers"` // consumers whose events the tenant's endpoints may receive; default "webhook"
 }
 

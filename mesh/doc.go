@@ -1,4 +1,4 @@
-// Package mesh declares events and delivers them to handlers, at least once. Package [jetmesh/outbox] writes them in a
+// Package mesh declares events, and handlers that get them at least once. Package [jetmesh/outbox] writes events in a
 // Postgres transaction, and package [jetmesh/outbox/service] runs the handlers.
 //
 // Most services need only these nine names:

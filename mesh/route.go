@@ -83,7 +83,7 @@ func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) 
 
 // decoding returns a handler that decodes the payload and calls fn.
 func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler {
-	if raw, ok := any(fn).(func(context.Context, Delivery[[]byte]) error); ok && r.Codec == Raw {
+	if raw, ok := any(fn).(func(context.Context, Delivery[[]byte]) error); ok && raw != nil && r.Codec == Raw {
 		return raw
 	}
 	return func(ctx context.Context, raw Delivery[[]byte]) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/operator"
+	"jetmesh/internal/outbox/store"
 	"jetmesh/internal/pg/migrationfile"
 )
 
@@ -23,6 +24,9 @@ type Migration struct {
 	OldestProgram int
 	Newer         bool // a newer program applied the migration, and this program does not know it
 }
+
+// ErrSchema is in the error of a call that finds the schema in the database to differ from the program's.
+var ErrSchema = store.ErrSchema
 
 // Migrate brings the schema to the newest version, see [Schema.Migrate].
 func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.Migrate(ctx, conn) }
@@ -66,7 +70,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 }
 
 // MigrationStatus lists all migrations and when they were applied, including those of a newer program. It writes
-// nothing. It returns an error if this program cannot use the schema.
+// nothing. It returns [ErrSchema] if this program cannot use the schema.
 func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
 	found, err := operator.Schema(s).Migrator().Status(ctx, conn)
 	var all []Migration

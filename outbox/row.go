@@ -65,6 +65,9 @@ type Attempt struct {
 }
 
 func convert[From, To any](all []From, one func(From) To) []To {
+	if all == nil {
+		return nil
+	}
 	converted := make([]To, len(all))
 	for i := range all {
 		converted[i] = one(all[i])

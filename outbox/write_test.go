@@ -444,7 +444,7 @@ func TestWrittenRowIsWhatGetReads(t *testing.T) {
 		for name, e := range cases {
 			written := w.write(e)[0]
 			row, attempts := env.Row(written.Row.ID)
-			if diff := cmp.Diff(written.Row, row, cmp.Comparer(bytes.Equal)); diff != "" || len(attempts) != 0 {
+			if diff := cmp.Diff(store.Row(written.Row), row, cmp.Comparer(bytes.Equal)); diff != "" || len(attempts) != 0 {
 				t.Errorf("%s (-written +read):\n%s%v", name, diff, attempts)
 			}
 			if !bytes.Equal(row.Payload, e.Payload) || !e.Time.IsZero() && !row.Time.Equal(e.Time.Truncate(time.Microsecond)) || row.AggregateID != e.AggregateID {
@@ -454,7 +454,7 @@ func TestWrittenRowIsWhatGetReads(t *testing.T) {
 				t.Errorf("%s: created at %s", name, row.CreatedAt)
 			}
 			e.ID = written.Row.ID
-			if again := w.write(e)[0]; !again.Existed || again.Differs || cmp.Diff(row, again.Row, cmp.Comparer(bytes.Equal)) != "" {
+			if again := w.write(e)[0]; !again.Existed || again.Differs || cmp.Diff(row, store.Row(again.Row), cmp.Comparer(bytes.Equal)) != "" {
 				t.Errorf("%s: written again %+v; want the same row, unchanged", name, again)
 			}
 		}

@@ -90,7 +90,7 @@
 // updating the header adds one round trip. This is the minimum: each step must be durable before its call, and the
 // header must be updated in the business transaction. A call's outcome is written together with the next step, and the
 // last outcome in the business transaction. A crash before that write leaves the outcome unknown, and the call is
-// still compensated. `jetmesh bench saga` counts and measures the commits.
+// still compensated.
 //
 // With Config.InMemory, nothing is written before the business transaction, and a crash leaves the calls in effect. If
 // Postgres rejects COMMIT, the saga is undone. If the response to COMMIT is lost, the error is [ErrOutcomeUnknown] and

@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Sender delivers the events of one endpoint's [meshtype.Queue]. It is cheap to create and discard, because it shares its
+// A Sender delivers the events of one endpoint's queue. It is cheap to create and discard, because it shares its
 // connections with other senders unless the endpoint has its own TLS settings.
 type Sender struct {
 	hookqueue.Handler

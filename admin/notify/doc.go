@@ -18,7 +18,7 @@
 // while sending, another takes over when the lease expires. A message arrives twice, with the same id, only if its
 // sender dies or loses NATS after the receiver has accepted it and before that is recorded.
 //
-// Attempts are run and retried by [invoke.Try] and [meshtype.Record.FailWith], as for events and commands. Their state stays
+// Attempts are run and retried like those of events and commands. Their state stays
 // in the notice, because all notifiers claim the same notices: a second queue would send messages twice.
 //
 // Each receiver has its own send queue, called a lane, so a dead receiver delays no other. Notifiers only read events,

@@ -26,7 +26,7 @@ import (
 var ErrMetaEmpty = errors.New("no event can be written or relayed until table meta is restored")
 
 func (s Schema) metaEmpty(remedy string) error {
-	return fmt.Errorf("%w; %w", &store.SchemaError{fmt.Sprintf("table %s.meta is empty: %s", string(s), remedy)}, ErrMetaEmpty)
+	return fmt.Errorf("%w; %w", &store.SchemaError{Reason: fmt.Sprintf("table %s.meta is empty: %s", string(s), remedy)}, ErrMetaEmpty)
 }
 
 // checkMeta returns [ErrMetaEmpty] if table meta is empty.

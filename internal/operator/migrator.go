@@ -28,7 +28,7 @@ func (s Schema) Migrator() migration.Migrator {
 		Indexes:            s.lateIndexes(),
 		MinPostgresVersion: MinPostgresVersion,
 		Command:            store.Schema(s).MigrateCommand(),
-		SchemaError:        func(reason string) error { return &store.SchemaError{reason} },
+		SchemaError:        func(reason string) error { return &store.SchemaError{Reason: reason} },
 		IsMetaEmpty:        s.isMetaEmpty,
 		RepairMeta:         s.repairMeta,
 	}
@@ -43,7 +43,7 @@ func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 	}
 	for _, m := range all {
 		if m.AppliedAt.IsZero() {
-			return &store.SchemaError{fmt.Sprintf("migration %d (%s) is not applied to schema %s: run %s", m.Version, m.Name, string(s), store.Schema(s).MigrateCommand())}
+			return &store.SchemaError{Reason: fmt.Sprintf("migration %d (%s) is not applied to schema %s: run %s", m.Version, m.Name, string(s), store.Schema(s).MigrateCommand())}
 		}
 	}
 	return s.checkMeta(ctx, conn)

@@ -2,7 +2,9 @@ package roles
 
 import (
 	"context"
+	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -18,13 +20,25 @@ import (
 // A Role runs until ctx ends or it fails.
 type Role = func(ctx context.Context) error
 
-// Together runs roles until all have returned. The first error stops the others, and is the result.
+// Together runs roles until all have returned. The first error stops the others. The result also has their errors, unless
+// they only report that stop.
 func Together(ctx context.Context, roles ...Role) error {
 	running, ctx := errgroup.WithContext(ctx)
-	for _, run := range roles {
-		running.Go(func() error { return run(ctx) })
+	errs := make([]error, len(roles))
+	for i, run := range roles {
+		running.Go(func() error {
+			errs[i] = run(ctx)
+			return errs[i]
+		})
 	}
-	return running.Wait()
+	first := running.Wait()
+	later := slices.DeleteFunc(errs, func(err error) bool {
+		return err == nil || errors.Is(err, first) || errors.Is(err, context.Canceled)
+	})
+	if len(later) == 0 {
+		return first
+	}
+	return errors.Join(first, errors.Join(later...))
 }
 
 // Relay runs a relay, and lets the monitor watch it and its mesh meanwhile. It calls started just before.

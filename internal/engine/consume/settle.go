@@ -84,7 +84,7 @@ type plan struct {
 	counts    attemptKind
 	overtime  int              // for the counter of retries after the last attempt
 	failed    *meshtype.Record // a failure to log
-	postponed string           // the reason of a wait, to log
+	postponed *string          // the reason of a wait, to log
 	outage    error            // of the handler's database
 
 	outcome wire.Outcome // stored before the answer, unless it has no EventID
@@ -304,7 +304,7 @@ func (a *facts) postpone(res result) plan {
 	o.Wait = f.Wait()
 	p := a.waitInRow(o)
 	if p.answer == nakParked && a.sub.Budget == nil { // webhook endpoints report their own states
-		p.postponed = o.Message
+		p.postponed = new(o.Message)
 	}
 	return p
 }
@@ -425,8 +425,8 @@ func (d *delivery) report(ctx context.Context, p *plan) {
 	if p.failed != nil {
 		d.logFailure(ctx, p.failed)
 	}
-	if p.postponed != "" {
-		d.logPostponement(p.postponed)
+	if p.postponed != nil {
+		d.logPostponement(*p.postponed)
 	}
 	if p.outage != nil {
 		d.r.pool.keepers.ForgetSessions(d.sub.database(&d.event))

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgerrcode"
@@ -34,7 +35,11 @@ type unmigratedError struct {
 func (e *unmigratedError) Error() string   { return e.schema.Reason + ": " + e.cause.Error() }
 func (e *unmigratedError) Unwrap() []error { return []error{e.cause, e.schema} }
 
+// ErrSchema is outbox.ErrSchema.
+var ErrSchema = errors.New("outbox: the schema differs from the program's")
+
 // A SchemaError says how the schema in the database differs from the program's.
 type SchemaError struct{ Reason string }
 
-func (e *SchemaError) Error() string { return "outbox: " + e.Reason }
+func (e *SchemaError) Is(target error) bool { return target == ErrSchema }
+func (e *SchemaError) Error() string        { return "outbox: " + e.Reason }

@@ -12,7 +12,6 @@ import (
 	"jetmesh/internal/lab/testkit/meshtest"
 	"jetmesh/internal/lab/testkit/pgtest"
 	"jetmesh/internal/operator"
-	outboxstore "jetmesh/internal/outbox/store"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -27,7 +26,7 @@ func TestRenamedSchemaIsRefusedUntilItHasItsNameAgain(t *testing.T) {
 	const remedy = `alter schema "events" rename to "mesh"`
 	_, status := renamed.MigrationStatus(ctx, conn)
 	for name, err := range map[string]error{"MigrationStatus": status, "ValidateMigrations": renamed.ValidateMigrations(ctx, conn), "Migrate": renamed.Migrate(ctx, conn)} {
-		if !errors.As(err, new(*outboxstore.SchemaError)) || !strings.Contains(err.Error(), remedy) {
+		if !errors.Is(err, outbox.ErrSchema) || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("%s: %v; want a SchemaError that advises %s", name, err, remedy)
 		}
 	}
