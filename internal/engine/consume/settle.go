@@ -115,7 +115,8 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		res.now = d.r.bus.Now()
 		p := d.decide(res)
 		res.tried = p.store
-		if res.stored = d.perform(handlers, &p); res.stored == notStored {
+		res.stored = d.perform(handlers, &p)
+		if res.stored == notStored {
 			return
 		}
 	}
