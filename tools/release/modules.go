@@ -60,7 +60,7 @@ func (r *release) addLicences(ctx context.Context) error {
 			folders[path] = dir
 		}
 	}
-	errs := []error{r.common.addFile("licenses/console.txt", filepath.Join(r.dir, "admin", "console", "dist", "licenses.txt"))}
+	errs := []error{r.common.addFile("licenses/console.txt", filepath.Join(r.dir, "internal", "console", "dist", "licenses.txt"))}
 	for path, dir := range folders {
 		entries, err := os.ReadDir(dir)
 		if err != nil {

@@ -21,7 +21,7 @@ func TestPackagesWithServersWatchForHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	watched := 0
-	for line := range strings.Lines(strings.ReplaceAll(string(out), version.Module+"/internal/testkit/", "")) {
+	for line := range strings.Lines(strings.ReplaceAll(string(out), version.Module+"/internal/lab/testkit/", "")) {
 		fields := strings.Fields(line)
 		has := func(name string) bool { return slices.Contains(fields[1:], name) }
 		if has("leaktest") || callsWatchingMain(fields[0]) {
